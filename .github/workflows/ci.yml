@@ -39,7 +39,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The end-to-end tests create namespaces and mounts, put overlays on /tmp, and load modules such as br_netfilter.
       options: --privileged --init --volume /tmp --volume /lib/modules:/lib/modules:ro
     env:
@@ -95,7 +95,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: curl --proto =https --fail --silent --show-error https://sh.rustup.rs | sh -s -- -y --profile minimal --default-toolchain 1.95
+      - run: curl --proto =https --fail --silent --show-error https://sh.rustup.rs | sh -s -- -y --profile minimal --default-toolchain 1.100
       - run: ./dev package
       - run: PATH="$HOME/.cargo/bin:$PATH" packaging/archive target/release target/debian
       - uses: actions/upload-artifact@v4

@@ -3,7 +3,7 @@
 //! | Size | Heap | Why |
 //! |---|---|---|
 //! | up to 10 KiB | mimalloc | needs no lock |
-//! | up to 512 KiB | glibc, like RocksDB | for each of 23 such sizes, mimalloc keeps 0.5 or 4 MiB per thread, also while it is idle |
+//! | up to 512 KiB | glibc, like RocksDB | for each such size up to 80 KiB, mimalloc keeps 0.5 MiB per thread, also while it is idle |
 //! | larger | mimalloc, in an arena of their own | one small object among them would keep a whole huge page resident |
 //!
 //! Each chunk of an upload is a short-lived allocation of a few MiB. Memory that was returned to the kernel must be zeroed
@@ -18,36 +18,29 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::ffi::{c_int, c_long};
 use std::num::NonZero;
-use std::ptr::{NonNull, null_mut};
-use std::sync::atomic::{AtomicPtr, Ordering};
+use std::ptr::NonNull;
+use std::sync::OnceLock;
 use std::time::Duration;
 
-use libmimalloc_sys::{
-    mi_heap_malloc_aligned, mi_heap_new_in_arena, mi_heap_t, mi_heap_zalloc_aligned, mi_option_set_default,
-    mi_option_t, mi_reserve_os_memory_ex,
-};
-use mimalloc::MiMalloc;
+use mimalloc::sys::{mi_option_arena_max_object_size, mi_option_purge_delay, mi_option_set_default};
+use mimalloc::{Arena, Heap, MiMalloc, ReserveOptions};
 use nix::libc;
 
 #[global_allocator]
 static ALLOCATOR: BySize = BySize;
-/// Null in commands, and in a server that could not reserve the arena.
-static LARGE_HEAP: AtomicPtr<mi_heap_t> = AtomicPtr::new(null_mut());
+/// Empty in commands, and in a server that could not reserve the arena.
+static LARGE_HEAP: OnceLock<Heap> = OnceLock::new();
 
 /// The largest size of mimalloc's small pages.
 const SMALL_MAX: usize = 10 << 10;
-/// Above this, mimalloc gives each allocation a range of its own.
+/// A larger buffer is worth a range of mimalloc's huge pages.
 const MEDIUM_MAX: usize = 512 << 10;
-/// Above a chunk's buffers, and below the 19 MiB that hashing a password takes.
+/// A larger allocation returns to the kernel when it is freed. Above a chunk's buffers, and below the 19 MiB of a password's hash.
 const RETAINED_MAX: usize = 18 << 20;
 /// Address space only. Above the largest default budgets for data in flight.
 const LARGE_ARENA_BYTES: usize = 8 << 30;
-/// `mi_option_purge_delay` of `mimalloc.h`, for which the crate has no name.
-const OPTION_PURGE_DELAY: mi_option_t = 15;
 /// Ten times mimalloc's own.
 const PURGE_DELAY_MS: c_long = 10_000;
-/// `mi_option_arena_max_object_size`, in KiB: a larger allocation returns to the kernel when it is freed.
-const OPTION_RETAINED_MAX: mi_option_t = 45;
 /// glibc retains this much at the end of each arena, and maps larger allocations one by one.
 const GLIBC_RETAINED_BYTES: c_int = 8 << 20;
 const TRIM_PERIOD: Duration = Duration::from_secs(60);
@@ -74,7 +67,7 @@ impl Size {
 struct BySize;
 
 // SAFETY: a block is freed with the size that it was allocated or last resized with, so it returns to the allocator that made
-// it. `MiMalloc` frees and resizes the blocks of any mimalloc heap.
+// it. `MiMalloc` frees the blocks of any mimalloc heap, but resizes only its own.
 unsafe impl GlobalAlloc for BySize {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
@@ -83,7 +76,9 @@ unsafe impl GlobalAlloc for BySize {
             match Size::of(layout.size()) {
                 Size::Small => MiMalloc.alloc(layout),
                 Size::Medium => System.alloc(layout),
-                Size::Large => in_large_heap(layout, false).map_or_else(|| MiMalloc.alloc(layout), NonNull::as_ptr),
+                Size::Large => {
+                    in_large_heap(layout, Heap::alloc).map_or_else(|| MiMalloc.alloc(layout), NonNull::as_ptr)
+                }
             }
         }
     }
@@ -95,9 +90,8 @@ unsafe impl GlobalAlloc for BySize {
             match Size::of(layout.size()) {
                 Size::Small => MiMalloc.alloc_zeroed(layout),
                 Size::Medium => System.alloc_zeroed(layout),
-                Size::Large => {
-                    in_large_heap(layout, true).map_or_else(|| MiMalloc.alloc_zeroed(layout), NonNull::as_ptr)
-                }
+                Size::Large => in_large_heap(layout, Heap::alloc_zeroed)
+                    .map_or_else(|| MiMalloc.alloc_zeroed(layout), NonNull::as_ptr),
             }
         }
     }
@@ -119,8 +113,13 @@ unsafe impl GlobalAlloc for BySize {
             match (Size::of(layout.size()), Size::of(bytes)) {
                 (Size::Small, Size::Small) => MiMalloc.realloc(block, layout, bytes),
                 (Size::Medium, Size::Medium) => System.realloc(block, layout, bytes),
-                // Mostly in place. A block that grows would move to the heap of the small ones.
-                (Size::Large, Size::Large) if bytes <= layout.size() => MiMalloc.realloc(block, layout, bytes),
+                // Mostly in place. It fails if the block must move and the arena is full.
+                (Size::Large, Size::Large)
+                    if bytes <= layout.size()
+                        && let Some(shrunk) = NonNull::new(shrink_large(block, layout, bytes)) =>
+                {
+                    shrunk.as_ptr()
+                }
                 _ => {
                     let moved = self.alloc(Layout::from_size_align_unchecked(bytes, layout.align()));
                     if !moved.is_null() {
@@ -135,23 +134,29 @@ unsafe impl GlobalAlloc for BySize {
 }
 
 /// `None` if there is no such heap, or no room in it.
-fn in_large_heap(layout: Layout, zeroed: bool) -> Option<NonNull<u8>> {
-    let heap = NonNull::new(LARGE_HEAP.load(Ordering::Acquire)).filter(|_| layout.size() < RETAINED_MAX)?;
-    let allocate = if zeroed {
-        mi_heap_zalloc_aligned
-    } else {
-        mi_heap_malloc_aligned
-    };
-    // SAFETY: the heap is never deleted, and since version 3 of mimalloc any thread may allocate from it.
-    NonNull::new(unsafe { allocate(heap.as_ptr(), layout.size(), layout.align()) }.cast())
+fn in_large_heap(layout: Layout, allocate: fn(&Heap, Layout) -> *mut u8) -> Option<NonNull<u8>> {
+    let heap = LARGE_HEAP.get().filter(|_| layout.size() < RETAINED_MAX)?;
+    NonNull::new(allocate(heap, layout))
+}
+
+/// # Safety
+/// As for [`GlobalAlloc::realloc`], with a block of any mimalloc heap.
+unsafe fn shrink_large(block: *mut u8, layout: Layout, bytes: usize) -> *mut u8 {
+    // SAFETY: the caller's guarantees are passed on, to the heap that has the block.
+    unsafe {
+        match LARGE_HEAP.get().filter(|heap| heap.contains(block)) {
+            Some(heap) => heap.realloc(block, layout, bytes),
+            None => MiMalloc.realloc(block, layout, bytes),
+        }
+    }
 }
 
 /// Has freed memory kept for longer, unless `MIMALLOC_PURGE_DELAY` is set. To be called before a second thread runs.
 pub fn keep_freed_memory() {
     let retained_kib = c_long::try_from(RETAINED_MAX >> 10).unwrap_or(c_long::MAX);
     for (option, value) in [
-        (OPTION_PURGE_DELAY, PURGE_DELAY_MS),
-        (OPTION_RETAINED_MAX, retained_kib),
+        (mi_option_purge_delay, PURGE_DELAY_MS),
+        (mi_option_arena_max_object_size, retained_kib),
     ] {
         // SAFETY: the call stores one number in a table, and checks the index. No other thread reads the table yet.
         unsafe { mi_option_set_default(option, value) }
@@ -185,12 +190,13 @@ pub fn separate_large_allocations() {
     if counts_reserved_memory() {
         return;
     }
-    let mut arena = null_mut();
-    // SAFETY: the first call writes the arena's id if it returns 0, and only then is the id used.
-    unsafe {
-        if mi_reserve_os_memory_ex(LARGE_ARENA_BYTES, true, true, true, &raw mut arena) == 0 {
-            LARGE_HEAP.store(mi_heap_new_in_arena(arena), Ordering::Release);
-        }
+    let options = ReserveOptions {
+        exclusive: true,
+        commit: true,
+        allow_large_pages: true,
+    };
+    if let Some(heap) = Arena::reserve_from_os(LARGE_ARENA_BYTES, options).and_then(Heap::try_new_in_arena) {
+        drop(LARGE_HEAP.set(heap));
     }
 }
 
@@ -214,7 +220,6 @@ fn trim() {
 
 #[cfg(test)]
 mod tests {
-    use std::ffi::c_void;
     use std::process::Command;
 
     use super::*;
@@ -237,7 +242,6 @@ mod tests {
         assert!(said.contains("1 passed"), "{said}");
     }
 
-    /// The second run shows that the option's number is still right.
     #[test]
     fn freed_memory_is_kept_for_ten_seconds_unless_the_environment_says_otherwise() {
         if let Ok(expected) = std::env::var(EXPECTED) {
@@ -246,9 +250,7 @@ mod tests {
             let before = resident_pages();
             drop(large);
             assert!(resident_pages() < before, "a large allocation was retained");
-            // SAFETY: the call reads one number, and nobody writes it meanwhile.
-            let delay = unsafe { libmimalloc_sys::mi_option_get(OPTION_PURGE_DELAY) };
-            return assert_eq!(delay.to_string(), expected);
+            return assert_eq!(mimalloc::option_get(mi_option_purge_delay).to_string(), expected);
         }
         run_again("freed_memory", None, "10000");
         run_again("freed_memory", Some("1234"), "1234");
@@ -286,12 +288,9 @@ mod tests {
     fn large_allocations_of_any_thread_come_from_their_own_heap() {
         separate_large_allocations();
         if counts_reserved_memory() {
-            return assert!(LARGE_HEAP.load(Ordering::Acquire).is_null());
+            return assert!(LARGE_HEAP.get().is_none());
         }
-        let is_apart = |block: &Vec<u8>| {
-            // SAFETY: the call only looks the address up.
-            unsafe { mi_heap_contains(LARGE_HEAP.load(Ordering::Acquire), block.as_ptr().cast()) }
-        };
+        let is_apart = |block: &Vec<u8>| LARGE_HEAP.get().unwrap().contains(block.as_ptr());
         let mut grown = vec![1; MEDIUM_MAX + 1];
         grown.resize(4 << 20, 1);
         let zeroed = std::thread::spawn(|| vec![0; MEDIUM_MAX + 1]).join().unwrap();
@@ -299,12 +298,9 @@ mod tests {
         assert!(!is_apart(&vec![1; SMALL_MAX]) && !is_apart(&vec![1; RETAINED_MAX]));
     }
 
-    unsafe extern "C" {
-        fn mi_heap_contains(heap: *const mi_heap_t, block: *const c_void) -> bool;
-    }
-
     #[test]
     fn a_block_keeps_its_bytes_and_alignment_between_any_two_sizes() {
+        separate_large_allocations();
         let sizes = [SMALL_MAX, MEDIUM_MAX, 2 << 20].map(|edge| [edge, edge + 1]).concat();
         let pattern: Vec<u8> = (0..=250).cycle().take(3 << 20).collect();
         for (from, to) in sizes.iter().flat_map(|from| sizes.iter().map(move |to| (*from, *to))) {

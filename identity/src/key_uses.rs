@@ -63,10 +63,7 @@ impl KeyUses {
         });
         let (noted, at_ms) = (&noted[service as usize], records.now_ms());
         let is_due = |last_ms: u64| (at_ms.abs_diff(last_ms) >= WRITTEN_EVERY_MS).then_some(at_ms);
-        if noted
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, is_due)
-            .is_err()
-        {
+        if noted.try_update(Ordering::Relaxed, Ordering::Relaxed, is_due).is_err() {
             return;
         }
         let (records, access_key) = (records.clone(), access_key.to_owned());

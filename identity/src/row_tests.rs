@@ -10,7 +10,7 @@ use crate::model::{AccessKeyRow, Document, Project};
 use crate::seal::{Sealed, Sealer};
 
 fn first_format(row: &impl serde::Serialize) -> Bytes {
-    postcard::to_extend(row, vec![1]).expect("encodes").into()
+    postcard::serialize_with_flavor(row, vec![1]).expect("encodes").into()
 }
 
 /// Else one user fills a metadata disk that is short of room, and nobody can delete.

@@ -156,7 +156,7 @@ impl KeyService for Kms {
 }
 
 fn encode(value: &impl serde::Serialize) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("plain data always encodes")
+    postcard::to_vec(value).expect("plain data always encodes")
 }
 
 fn unavailable(why: impl Into<String>) -> KeyError {

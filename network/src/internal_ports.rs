@@ -29,7 +29,6 @@ type Renewals = BTreeMap<SocketAddr, u64>;
 
 impl Networking {
     /// Keeps these listeners of this process closed to VMs, until the future is dropped.
-    #[must_use]
     pub fn keep_closed(self: Arc<Self>, listeners: Vec<SocketAddr>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             loop {

@@ -256,14 +256,13 @@ impl State {
     fn planned_router(&self, router: &Router, host: &str, local: &[&Port]) -> plan::Router {
         let id = router.base.id;
         let planned = |ip: &FloatingIp, port: &Port| {
-            Some(plan::FloatingIp {
+            port.is_on(host).then_some(plan::FloatingIp {
                 id: ip.base.id,
                 generation: ip.progress.generation,
                 address: Address::of(ip.address.ip_address)?,
                 port: port.base.id,
                 fixed: Address::of(ip.association?.fixed.ip_address)?,
             })
-            .filter(|_| port.is_on(host))
         };
         let floating_ips = self
             .floating_ips(id)

@@ -89,7 +89,6 @@ impl Trusts {
 
 impl Networking {
     /// Keeps this process's entry and its `vm_hosts` current, until the future is dropped.
-    #[must_use]
     pub fn keep_proxies_from_vms(self: Arc<Self>, process: TrustingProcess) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             loop {

@@ -171,6 +171,7 @@ impl Spread {
 /// Counts one partition into `counts` and returns its copies at risk.
 fn count_partition(tree: &Topology, most: &[u64], copies: &[usize], width: usize, counts: &mut [u64]) -> u64 {
     let mut worst = 0;
+    #[expect(clippy::needless_range_loop, reason = "it indexes the path of each copy")]
     for level in 0..LEVELS {
         let domain_at = |at: usize| (copies[at] != EMPTY).then(|| tree.paths[copies[at]][level]);
         let mut beyond = 0;

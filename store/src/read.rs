@@ -104,7 +104,6 @@ impl AsRef<[u8]> for Decrypted {
 impl ObjectReader {
     /// The bytes `range` of the object; what lies beyond its end is cut off. The bytes are read when the stream is
     /// polled, and then ahead of it. After an error the stream ends: a body is cut, never continued with other bytes.
-    #[must_use]
     pub fn read(mut self, range: Range<u64>) -> BodyStream {
         let size = self.head.object.size;
         let range = range.start.min(size)..range.end.min(size);

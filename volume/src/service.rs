@@ -85,7 +85,6 @@ impl Volumes {
     }
 
     /// Does the background work except [`Self::watch_backups`], forever. It writes nothing before the service's first use.
-    #[must_use]
     pub fn work(self: Arc<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             while !self.is_used().await.unwrap_or(false) {

@@ -27,6 +27,7 @@ mod web;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use workspace_hack as _;
 
 use crate::report::Report;
 use crate::suites::SuiteArgs;

@@ -30,7 +30,7 @@ pub(crate) fn claim<T>(folder: &Path, bytes: u64, work: impl FnOnce() -> T) -> i
 
 fn claim_from<T>(claimed: &AtomicU64, available: u64, bytes: u64, work: impl FnOnce() -> T) -> Option<T> {
     let add = |others: u64| others.checked_add(bytes).filter(|all| *all <= available);
-    claimed.fetch_update(SeqCst, SeqCst, add).ok()?;
+    claimed.try_update(SeqCst, SeqCst, add).ok()?;
     let done = work();
     claimed.fetch_sub(bytes, SeqCst);
     Some(done)

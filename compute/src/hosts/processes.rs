@@ -35,7 +35,6 @@ struct ProcessRow {
 
 impl Compute {
     /// Keeps `url` in the list of compute processes until the future is dropped.
-    #[must_use]
     pub fn announce(self: Arc<Self>, url: String) -> BoxFuture<'static, ()> {
         self.own_url.get_or_init(|| url.clone());
         Box::pin(async move {

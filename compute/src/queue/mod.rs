@@ -148,7 +148,6 @@ impl Compute {
     }
 
     /// Uses RabbitMQ until the future is dropped. Call it once, before agents are served.
-    #[must_use]
     pub fn connect(&self, broker: broker::Broker) -> BoxFuture<'static, ()> {
         let (rabbitmq, mut outgoing) = RabbitMq::new(self.ledger.new_id());
         self.queue.rabbitmq.get_or_init(|| rabbitmq);

@@ -238,7 +238,7 @@ impl Browser {
             "" => changed.headers.remove(name),
             _ => changed
                 .headers
-                .insert(name, HeaderValue::from_str(value).expect("a header")),
+                .insert(name, HeaderValue::from_bytes(value.as_bytes()).expect("a header")),
         };
         changed
     }

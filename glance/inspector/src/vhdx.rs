@@ -131,7 +131,7 @@ fn size(metadata: &[u8]) -> Result<Piece, Refusal> {
 
 /// What follows this id in a table whose head has so many bytes.
 fn entry(table: &[u8], head_bytes: usize, count: usize, id: Id) -> Option<Fields<'_>> {
-    let entries = table.get(head_bytes..)?.chunks_exact(32).take(count);
+    let entries = table.get(head_bytes..)?.as_chunks::<32>().0.iter().take(count);
     let mut rests = entries.filter_map(|entry| entry.strip_prefix(&id));
     rests.next().map(Fields)
 }

@@ -120,6 +120,7 @@ mod x86_64 {
                 _mm_prefetch::<_MM_HINT_T0>(line.as_ptr().cast());
             }
             let next = groups.get(at + 1).unwrap_or(group);
+            #[expect(clippy::needless_range_loop, reason = "it indexes the sums of each round")]
             for block in 0..GROUP {
                 let word = |round: usize| schedule.sums[round][block];
                 let between = |step: usize| ahead.fill(next, block * (ROUNDS / GROUP) + step);

@@ -139,7 +139,7 @@ impl Course {
         let Some(tickets) = &self.tickets else {
             return Some(Counts::Yes);
         };
-        let taken = tickets.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        let taken = tickets.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
         taken.ok().map(|_| Counts::Yes)
     }
 }

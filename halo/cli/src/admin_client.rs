@@ -214,7 +214,7 @@ impl AdminClient {
     }
 
     fn request(&self, method: &Method, path: &str, body: Bytes) -> Result<Request<Payload>, AdminError> {
-        let bearer = HeaderValue::try_from(format!("Bearer {}", self.token.reveal()));
+        let bearer = HeaderValue::try_from(format!("Bearer {}", self.token.reveal()).into_bytes());
         let request = Request::builder()
             .method(method)
             .uri(path)

@@ -93,7 +93,9 @@ impl S3Client {
         let request = Request::builder().method(call.method).uri(uri);
         let request = headers
             .iter()
-            .fold(request, |request, (name, value)| request.header(*name, *value))
+            .fold(request, |request, (name, value)| {
+                request.header(*name, value.as_bytes())
+            })
             .body(call.payload)
             .expect("method, path and headers are encoded");
         self.connection.send(request, call.keep).await

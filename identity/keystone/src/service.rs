@@ -40,7 +40,7 @@ impl Service for Keystone {
         });
         let mut response = openstack::document(status, &body);
         if status == StatusCode::UNAUTHORIZED
-            && let Ok(challenge) = HeaderValue::try_from(format!("Keystone uri=\"{}/v3\"", asked.base))
+            && let Ok(challenge) = HeaderValue::try_from(format!("Keystone uri=\"{}/v3\"", asked.base).into_bytes())
         {
             response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
         }

@@ -33,7 +33,7 @@ pub(super) async fn json<T: DeserializeOwned>(
     if let Some(path) = token_file.map(Path::to_path_buf) {
         let token = tokio::task::spawn_blocking(move || std::fs::read_to_string(path)).await?;
         let token = token.map_err(|error| format!("cannot read token_file: {error}"))?;
-        request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.trim()));
+        request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.trim()).into_bytes());
     }
     match send(url, trust, request, String::new(), DOCUMENT_BYTES_MAX).await? {
         (StatusCode::OK, body) => Ok(serde_json::from_slice(&body)?),

@@ -37,7 +37,7 @@ pub(crate) fn seal(rng: &dyn Rng, key_id: u32, key: &[u8; 32], payload: &TokenPa
     bytes.push(VERSION);
     bytes.extend(key_id.to_be_bytes());
     bytes.extend(nonce);
-    let plain = postcard::to_allocvec(payload).expect("a payload of strings and numbers always encodes into memory");
+    let plain = postcard::to_vec(payload).expect("a payload of strings and numbers always encodes into memory");
     let sealed = Aes256Gcm::new(&(*key).into())
         .encrypt(
             &Nonce::from(nonce),

@@ -63,7 +63,7 @@ impl Endpoint {
             .header("x-vault-request", "true")
             .header("x-vault-token", self.token().await?);
         if let Some(namespace) = &self.namespace {
-            request = request.header("x-vault-namespace", namespace);
+            request = request.header("x-vault-namespace", namespace.as_bytes());
         }
         let response = self.server.fetch(request.body(body)?, RESPONSE_BYTES_MAX).await?;
         Ok((response.status(), response.into_body()))

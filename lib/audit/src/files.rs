@@ -107,11 +107,11 @@ fn end_last_line(file: &mut File) -> io::Result<u64> {
     if !metadata.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }
-    let (length, mut last) = (metadata.len(), [b'\n']);
+    let (length, mut last) = (metadata.len(), *b"\n");
     if length > 0 {
         file.read_exact_at(&mut last, length - 1)?;
     }
-    if last == [b'\n'] {
+    if last == *b"\n" {
         return Ok(length);
     }
     file.write_all(b"\n")?;

@@ -42,7 +42,8 @@ impl Format {
                 bytes.into()
             }
             Self::Postcard(number) => {
-                let bytes = postcard::to_extend(row, vec![number]).expect("rows hold numbers, strings and lists");
+                let bytes =
+                    postcard::serialize_with_flavor(row, vec![number]).expect("rows hold numbers, strings and lists");
                 bytes.into_boxed_slice().into()
             }
         }

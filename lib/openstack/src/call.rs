@@ -119,7 +119,6 @@ impl<S> Call<S> {
 
     /// The body of an endpoint that takes a stream, once; empty afterwards. It fails when the client stalls, hangs up, or
     /// sends less than it promised.
-    #[must_use]
     pub fn take_stream(&self) -> store::Body {
         let taken = self.stream.lock().unwrap_or_else(PoisonError::into_inner).take();
         taken.unwrap_or_else(|| futures::stream::empty().boxed())

@@ -43,7 +43,6 @@ impl Expirer {
     }
 
     /// Runs until it is dropped.
-    #[must_use]
     pub fn run(self) -> BoxFuture<'static, ()> {
         let day_ms = self.store.options().lifecycle_day_ms;
         if day_ms != DAY_MS {

@@ -25,13 +25,13 @@ pub fn read(extensions: &Extensions) -> Option<Acl> {
 
 /// The value of the extension.
 pub(crate) fn encode(acl: &Acl, bucket_owner: &str) -> Option<Bytes> {
-    let encode = || postcard::to_extend(&(VERSION, acl), Vec::new()).expect("an ACL always encodes");
+    let encode = || postcard::to_vec(&(VERSION, acl)).expect("an ACL always encodes");
     (*acl != Acl::private(bucket_owner)).then(encode).map(Bytes::from)
 }
 
 /// What the extension begins with, for this owner and no other.
 pub(crate) fn prefix(owner: &str) -> Box<[u8]> {
-    let bytes: Vec<u8> = postcard::to_extend(&(VERSION, owner), Vec::new()).expect("a string always encodes");
+    let bytes: Vec<u8> = postcard::to_vec(&(VERSION, owner)).expect("a string always encodes");
     bytes.into_boxed_slice()
 }
 

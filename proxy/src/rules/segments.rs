@@ -151,7 +151,7 @@ impl Gathering {
                 }
             }
         };
-        let text = postcard::to_stdvec(&line).map_err(|cause| StoreError::Internal(cause.to_string()))?;
+        let text = postcard::to_vec(&line).map_err(|cause| StoreError::Internal(cause.to_string()))?;
         self.memory.grow(text.len())?;
         self.lines.extend_from_slice(&text);
         self.count += 1;

@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use http::{HeaderValue, Method, Response, StatusCode, header};
-use s3s::{Body, S3Error};
+use s3s::{Body, S3Error, S3ErrorCode};
 
 use super::errors::message;
 use super::request::Ticket;
@@ -125,8 +125,14 @@ pub(crate) fn code_and_message(document: &[u8]) -> (String, String) {
     let told = match element("Message") {
         // The client knows which operation it asked for.
         Some(text) if text.ends_with(UNBUILT) => "The requested resource is not implemented".to_owned(),
-        Some(text) => text,
-        None => message(&code).to_owned(),
+        // The defaults of s3s are descriptions from AWS's manual, not the messages that AWS sends.
+        Some(text)
+            if Some(text.as_str())
+                != S3ErrorCode::from_bytes(code.as_bytes()).and_then(|code| code.default_message()) =>
+        {
+            text
+        }
+        _ => message(&code).to_owned(),
     };
     (code, told)
 }

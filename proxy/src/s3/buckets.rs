@@ -53,6 +53,7 @@ pub(crate) async fn list(
         bucket_region: paged.then(|| edge.region.to_string()),
         creation_date: Some(timestamp(bucket.created_ms)),
         name: Some(bucket.name),
+        bucket_arn: None,
     };
     Ok(S3Response::new(dto::ListBucketsOutput {
         buckets: Some(found.into_iter().map(shown).collect()),
@@ -166,6 +167,7 @@ pub(crate) async fn create(
     }
     Ok(S3Response::new(dto::CreateBucketOutput {
         location: Some(format!("/{name}")),
+        bucket_arn: None,
     }))
 }
 

@@ -15,7 +15,6 @@ use http_body_util::{BodyDataStream, BodyExt};
 use http_server::{Admission, AdmissionOptions, Known, LogLine, Logged, Permit, Stalling, TrafficMeter};
 use iam::Iam;
 use iam::query::QueryApi;
-use s3s::service::S3ServiceBuilder;
 use s3s::{Body, S3Result, StdError};
 use store::{RequestId, Store};
 
@@ -82,7 +81,7 @@ impl S3Edge {
         });
         let admission = Admission::new(options.admission.clone());
         let interpreter = Arc::new(Interpreter {
-            operations: S3ServiceBuilder::new(operations).build(),
+            operations: operations.into_service(),
             store: store.clone(),
             domains: domains.clone(),
             admission: admission.clone(),

@@ -149,8 +149,9 @@ impl Requested {
                 (CUSTOMER[2], self.key.as_ref().map(md5_text)),
             ],
         };
-        let header =
-            |(name, text): (&str, Option<String>)| Some((name.parse().ok()?, HeaderValue::try_from(text?).ok()?));
+        let header = |(name, text): (&str, Option<String>)| {
+            Some((name.parse().ok()?, HeaderValue::try_from(text?.into_bytes()).ok()?))
+        };
         pairs.into_iter().filter_map(header).collect()
     }
 
@@ -273,7 +274,6 @@ pub(crate) fn read_rule(rule: &Element) -> S3Result<BucketEncryption> {
     })
 }
 
-/// s3s does not know `BlockedEncryptionTypes`.
 fn write_rule(setting: &BucketEncryption) -> String {
     let element = |name: &str, content: &str| format!("<{name}>{content}</{name}>");
     let mut default = element("SSEAlgorithm", mode_text(&setting.method).unwrap_or(AES));

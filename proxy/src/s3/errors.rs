@@ -20,11 +20,20 @@ pub(crate) fn error_with(code: &'static str, text: impl Into<std::borrow::Cow<'s
         .parse()
         .unwrap_or_else(|never: std::convert::Infallible| match never {});
     let status = status(code.as_str());
+    let mut text = text.into();
+    // s3s cannot write an error whose text repeats a control character of the request.
+    if text.contains(is_forbidden_in_xml) {
+        text = text.replace(is_forbidden_in_xml, "\u{fffd}").into();
+    }
     let mut error = S3Error::with_message(code, text);
     if let Some(status) = status {
         error.set_status_code(status);
     }
     error
+}
+
+pub(crate) fn is_forbidden_in_xml(character: char) -> bool {
+    character < ' ' && !matches!(character, '\t' | '\n' | '\r')
 }
 
 /// The status of the codes that s3s does not know, or knows with another status than AWS gives.

@@ -252,7 +252,7 @@ fn answer(response: &mut Response<Body>, fields: &Fields, target: &FormTarget, k
         response.headers_mut().insert(header::LOCATION, redirect);
         return;
     }
-    if let Ok(value) = HeaderValue::from_str(&place) {
+    if let Ok(value) = HeaderValue::from_bytes(place.as_bytes()) {
         response.headers_mut().insert(header::LOCATION, value);
     }
     *response.status_mut() = match fields.get("success_action_status") {
@@ -286,7 +286,7 @@ fn redirected(to: &str, bucket: &str, key: &str, etag: &str) -> Option<HeaderVal
     // Names are left as they are where a URL may carry them so.
     let key = if plain(key) { key.to_owned() } else { encoded(key) };
     let target = format!("{to}{joint}bucket={bucket}&key={key}&etag={}", encoded(etag));
-    HeaderValue::from_str(&target).ok()
+    HeaderValue::from_bytes(target.as_bytes()).ok()
 }
 
 /// A file held to the lengths that its policy allows.

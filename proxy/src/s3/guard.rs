@@ -385,7 +385,10 @@ pub fn fuzz(bytes: &[u8]) -> String {
     let mut headers = HeaderMap::new();
     for line in lines.take(100) {
         if let Some((name, value)) = line.split_once(':')
-            && let (Ok(name), Ok(value)) = (name.trim().parse::<HeaderName>(), HeaderValue::from_str(value.trim()))
+            && let (Ok(name), Ok(value)) = (
+                name.trim().parse::<HeaderName>(),
+                HeaderValue::from_bytes(value.trim().as_bytes()),
+            )
         {
             headers.append(name, value);
         }

@@ -25,9 +25,9 @@ use super::query::Query;
 use super::request::{Caller, Ticket};
 use super::stored_headers::StoredHeaders;
 use super::unsigned::Unsigned;
+use super::xml_output::Written;
 use super::{
-    classes, copy_source, empty_options, encryption, keepalive, lock, parts, refuse, small_body, xml_request,
-    xml_schema,
+    classes, copy_source, empty_options, encryption, keepalive, lock, refuse, small_body, xml_request, xml_schema,
 };
 use crate::host::Domains;
 use crate::{reached, weight};
@@ -194,17 +194,16 @@ impl Interpreter {
             check_length(&headers)?;
         }
         let slow = is_slow(&method, &query, &caller);
-        let bare_etag = method == Method::GET && query.has("attributes");
         let inner = build(method, &target, &query, headers, body, caller)?;
         let operations = self.operations.clone();
         let answer = async move {
-            operations.call(inner).await.map_err(|cause| {
-                let cause: s3s::StdError = cause.into();
+            let response = operations.call(inner).await.map_err(|cause| {
                 tracing::error!(%cause, "s3s could not produce a response");
                 error("InternalError")
-            })
+            })?;
+            Ok(with_document(response))
         };
-        let response = if slow {
+        let mut response = if slow {
             keepalive::answer(answer, &self.keepalive, &ticket).await?
         } else {
             answer.await?
@@ -212,11 +211,6 @@ impl Interpreter {
         if in_bucket && is_malformed(&response) && self.lacks_bucket(&cx, &target).await {
             return Err(error("NoSuchBucket"));
         }
-        let mut response = if bare_etag {
-            parts::with_bare_etag(response)
-        } else {
-            response
-        };
         if let Some(status) = response.extensions_mut().remove::<StatusCode>() {
             *response.status_mut() = status;
         }
@@ -255,6 +249,19 @@ impl Interpreter {
     }
 }
 
+/// Puts in the document that s3s did not write.
+fn with_document(mut response: Response<Body>) -> Response<Body> {
+    let status = response.status();
+    if let Some(Written(document)) = response.extensions_mut().remove() {
+        *response.body_mut() = Body::from(document);
+    } else if status.as_u16() >= 400 && response.body().bytes().is_some_and(|bytes| bytes.is_empty()) {
+        // s3s drops its error for a HEAD request that it cannot parse, but the logs need a code.
+        let code = status.canonical_reason().unwrap_or_default().replace(' ', "");
+        *response.body_mut() = Body::from(format!("<Error><Code>{code}</Code></Error>"));
+    }
+    response
+}
+
 /// Whether the request's document was refused.
 fn is_malformed(response: &Response<Body>) -> bool {
     let code = b"<Code>MalformedXML</Code>";
@@ -276,7 +283,7 @@ pub(crate) fn hoist(query: &Query, headers: &mut HeaderMap) -> S3Result<()> {
             continue;
         }
         let name: HeaderName = lower.parse().map_err(|_| error("InvalidURI"))?;
-        let value = HeaderValue::from_str(value).map_err(|_| error("InvalidURI"))?;
+        let value = HeaderValue::from_bytes(value.as_bytes()).map_err(|_| error("InvalidURI"))?;
         match headers.get(&name) {
             Some(given) if *given != value => return Err(invalid_argument(format!("{name} is given twice."))),
             Some(_) => {}
@@ -356,7 +363,7 @@ fn overrides(query: &Query) -> S3Result<HeaderMap> {
     let mut headers = HeaderMap::new();
     for (parameter, name) in OVERRIDES {
         if let Some(value) = query.get(parameter) {
-            let value = HeaderValue::from_str(value)
+            let value = HeaderValue::from_bytes(value.as_bytes())
                 .map_err(|_| invalid_argument(format!("{parameter} is not a header value")))?;
             headers.insert(name, value);
         }

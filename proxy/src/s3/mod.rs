@@ -74,6 +74,7 @@ mod upload;
 mod verify;
 mod versions;
 mod website;
+mod xml_output;
 mod xml_request;
 mod xml_response;
 mod xml_schema;

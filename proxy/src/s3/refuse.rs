@@ -3,7 +3,7 @@
 use http::{HeaderMap, Method};
 use s3s::S3Result;
 
-use super::errors::{invalid_argument, not_implemented};
+use super::errors::{invalid_argument, is_forbidden_in_xml, not_implemented};
 use super::interpret::OVERRIDES;
 use super::query::Query;
 use super::{acl, lock, replica};
@@ -30,7 +30,7 @@ const HEADERS: [&str; 15] = [
 
 /// Every sub-resource of S3, with the methods on a bucket and on an object for which s3s finds an operation. Others
 /// would be taken for the plain operation: `DELETE /bucket?policyStatus` must not delete the bucket.
-const SUBRESOURCES: [(&str, &str, &str); 42] = [
+const SUBRESOURCES: [(&str, &str, &str); 43] = [
     ("abac", "", ""),
     ("accelerate", "GET PUT", ""),
     ("acl", "GET PUT", "GET PUT"),
@@ -47,6 +47,7 @@ const SUBRESOURCES: [(&str, &str, &str); 42] = [
     ("lifecycle", "GET PUT DELETE", ""),
     ("location", "GET", ""),
     ("logging", "GET PUT", ""),
+    ("metadataAnnotationTable", "", ""),
     ("metadataConfiguration", "", ""),
     ("metadataInventoryTable", "", ""),
     ("metadataJournalTable", "", ""),
@@ -103,6 +104,11 @@ const PARAMETERS: [&str; 24] = [
     "x-id",
 ];
 
+/// Whether s3s parses a parameter as a number or a flag. Its error repeats the value.
+fn is_parsed(name: &str) -> bool {
+    name.starts_with("max-") || ["fetch-owner", "part-number-marker", "partNumber"].contains(&name)
+}
+
 /// All parameters that are read once a request's signature is verified, but for headers that travel as such. Others are
 /// dropped before anybody reads them (SEC-1).
 pub fn parameters() -> impl Iterator<Item = &'static str> {
@@ -119,6 +125,10 @@ pub(crate) fn is_read(name: &str) -> bool {
 /// Refuses what is not implemented.
 pub(crate) fn check(method: &Method, has_key: bool, query: &Query, headers: &HeaderMap) -> S3Result<()> {
     subresources(method, has_key, query)?;
+    let is_garbled = |(name, value): &(&str, &str)| is_parsed(name) && value.contains(is_forbidden_in_xml);
+    if let Some((name, _)) = query.pairs().find(is_garbled) {
+        return Err(invalid_argument(format!("{name} contains a control character.")));
+    }
     let may_lock = writes_version(method, has_key, query);
     let may_replicate = match *method {
         Method::PUT => may_lock && !headers.contains_key("x-amz-copy-source"),
@@ -144,6 +154,9 @@ pub(crate) fn check(method: &Method, has_key: bool, query: &Query, headers: &Hea
         && !creates_bucket(method, has_key, query)
     {
         return Err(not_implemented("x-amz-object-ownership"));
+    }
+    if text("x-amz-bucket-namespace").is_some_and(|value| !["", "global"].contains(&value)) {
+        return Err(not_implemented("x-amz-bucket-namespace"));
     }
     // PutBucketAcl and PutObjectAcl report a missing bucket first.
     if !query.has("acl") {

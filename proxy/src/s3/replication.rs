@@ -12,6 +12,7 @@ use super::errors::{error, error_with, from_store, invalid_argument, invalid_req
 use super::list_entries::Xml;
 use super::request::Caller;
 use super::service::Edge;
+use super::xml_output::Written;
 use super::xml_request::Element;
 use super::xml_response::Entries;
 use super::xml_schema::Content::{self, Group, Integer, OptionalToken, Text, Token};
@@ -277,13 +278,14 @@ pub(crate) async fn get(
     for rule in &rules {
         xml.element("Rule", |xml| write_rule(xml, rule));
     }
-    let replication_configuration = Some(dto::ReplicationConfiguration {
+    let root = dto::ReplicationConfiguration {
         role,
         rules: Vec::new(),
-    });
+    };
     let mut response = S3Response::new(dto::GetBucketReplicationOutput {
-        replication_configuration,
+        replication_configuration: Some(Default::default()),
     });
+    response.extensions.insert(Written::of(&root)?);
     response.extensions.insert(Entries(xml.0));
     Ok(response)
 }

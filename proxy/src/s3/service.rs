@@ -5,13 +5,16 @@ use std::sync::Arc;
 use access_policy::S3Action;
 use bytes::Bytes;
 use iam::Iam;
+use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::dto::*;
+use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::{S3, S3Request, S3Response, S3Result};
 use store::Store;
 
 use super::access::{Kind, Operation};
 use super::errors::{error, from_store};
 use super::request::Caller;
+use super::xml_output::written;
 use super::{
     S3Options, acl, bucket_policy, buckets, classes, copy, cors, deletes, encryption, lifecycle, list, lock, multipart,
     notification, objects, parts, public_access, read, replication, tagging, unconfigured, versions, website,
@@ -38,6 +41,19 @@ impl Edge {
             new_buckets: options.new_buckets,
             region: options.region.as_str().into(),
         }
+    }
+
+    /// The service that calls them.
+    pub(crate) fn into_service(self) -> S3Service {
+        let mut config = S3Config::default();
+        // `interpret` has checked the operation that method, path and sub-resource name, so `x-id` must not select another (SEC-1).
+        config.operation_id_routing = false;
+        // `interpret` checks lengths, and a replica may be larger than one PUT.
+        config.normalize_content_length = false;
+        config.put_object_max_size = None;
+        let mut builder = S3ServiceBuilder::new(self);
+        builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
+        builder.build()
     }
 
     /// The current access settings of the request's bucket.
@@ -142,8 +158,9 @@ macro_rules! bucket_name {
 }
 
 /// One line per operation: its types, AWS's action, what authorization looks at (see `describe`), and its handler.
+/// A document with users' text in it ends with `=> written`.
 macro_rules! operations {
-    ($($method:ident($input:ty) -> $output:ty, $action:ident $($part:ident)* = $function:path;)*) => {
+    ($($method:ident($input:ty) -> $output:ty, $action:ident $($part:ident)* = $function:path $(=> $finish:path)?;)*) => {
         #[async_trait::async_trait]
         impl S3 for Edge {
             $(async fn $method(&self, mut request: S3Request<$input>) -> S3Result<S3Response<$output>> {
@@ -154,7 +171,7 @@ macro_rules! operations {
                 let (mut operation, input) = (Operation::new(S3Action::$action), &request.input);
                 $(describe!(operation, input, $part);)*
                 self.authorize(caller, &request.headers, bucket_name!(input $($part)*), operation).await?;
-                $function(self, request).await
+                $function(self, request).await$(.and_then($finish))?
             })*
         }
 
@@ -164,15 +181,15 @@ macro_rules! operations {
 }
 
 operations! {
-    list_buckets(ListBucketsInput) -> ListBucketsOutput, ListAllMyBuckets account = buckets::list;
+    list_buckets(ListBucketsInput) -> ListBucketsOutput, ListAllMyBuckets account = buckets::list => written;
     create_bucket(CreateBucketInput) -> CreateBucketOutput, CreateBucket new_bucket = buckets::create;
     head_bucket(HeadBucketInput) -> HeadBucketOutput, ListBucket = buckets::head;
     delete_bucket(DeleteBucketInput) -> DeleteBucketOutput, DeleteBucket = buckets::delete;
     get_bucket_location(GetBucketLocationInput) -> GetBucketLocationOutput, GetBucketLocation = buckets::location;
 
-    list_objects(ListObjectsInput) -> ListObjectsOutput, ListBucket listing = list::objects;
-    list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output, ListBucket listing = list::objects_v2;
-    list_object_versions(ListObjectVersionsInput) -> ListObjectVersionsOutput, ListBucketVersions listing = versions::list;
+    list_objects(ListObjectsInput) -> ListObjectsOutput, ListBucket listing = list::objects => written;
+    list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output, ListBucket listing = list::objects_v2 => written;
+    list_object_versions(ListObjectVersionsInput) -> ListObjectVersionsOutput, ListBucketVersions listing = versions::list => written;
     get_bucket_versioning(GetBucketVersioningInput) -> GetBucketVersioningOutput, GetBucketVersioning = versions::get;
     put_bucket_versioning(PutBucketVersioningInput) -> PutBucketVersioningOutput, PutBucketVersioning = versions::put;
 
@@ -180,26 +197,26 @@ operations! {
     head_object(HeadObjectInput) -> HeadObjectOutput, GetObject version in_handler = read::head;
     put_object(PutObjectInput) -> PutObjectOutput, PutObject key new creates = objects::put;
     delete_object(DeleteObjectInput) -> DeleteObjectOutput, DeleteObject version delete = deletes::one;
-    delete_objects(DeleteObjectsInput) -> DeleteObjectsOutput, DeleteObject in_handler = deletes::many;
+    delete_objects(DeleteObjectsInput) -> DeleteObjectsOutput, DeleteObject in_handler = deletes::many => written;
     copy_object(CopyObjectInput) -> CopyObjectOutput, PutObject key in_handler creates = copy::object;
     get_object_attributes(GetObjectAttributesInput) -> GetObjectAttributesOutput, GetObjectAttributes version in_handler = parts::attributes;
     restore_object(RestoreObjectInput) -> RestoreObjectOutput, RestoreObject version existing = classes::restore;
 
-    create_multipart_upload(CreateMultipartUploadInput) -> CreateMultipartUploadOutput, PutObject key new prepares = multipart::create;
+    create_multipart_upload(CreateMultipartUploadInput) -> CreateMultipartUploadOutput, PutObject key new prepares = multipart::create => written;
     upload_part(UploadPartInput) -> UploadPartOutput, PutObject key upload prepares = multipart::upload_part;
     upload_part_copy(UploadPartCopyInput) -> UploadPartCopyOutput, PutObject key in_handler prepares = copy::part;
-    complete_multipart_upload(CompleteMultipartUploadInput) -> CompleteMultipartUploadOutput, PutObject key upload creates = multipart::complete;
+    complete_multipart_upload(CompleteMultipartUploadInput) -> CompleteMultipartUploadOutput, PutObject key upload creates = multipart::complete => written;
     abort_multipart_upload(AbortMultipartUploadInput) -> AbortMultipartUploadOutput, AbortMultipartUpload key = multipart::abort;
-    list_parts(ListPartsInput) -> ListPartsOutput, ListMultipartUploadParts key = parts::list;
-    list_multipart_uploads(ListMultipartUploadsInput) -> ListMultipartUploadsOutput, ListBucketMultipartUploads = list::uploads;
+    list_parts(ListPartsInput) -> ListPartsOutput, ListMultipartUploadParts key = parts::list => written;
+    list_multipart_uploads(ListMultipartUploadsInput) -> ListMultipartUploadsOutput, ListBucketMultipartUploads = list::uploads => written;
 
-    get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput, GetObjectTagging version existing = tagging::get_object;
+    get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput, GetObjectTagging version existing = tagging::get_object => written;
     put_object_tagging(PutObjectTaggingInput) -> PutObjectTaggingOutput, PutObjectTagging version existing tags = tagging::put_object;
     delete_object_tagging(DeleteObjectTaggingInput) -> DeleteObjectTaggingOutput, DeleteObjectTagging version existing = tagging::delete_object;
-    get_bucket_tagging(GetBucketTaggingInput) -> GetBucketTaggingOutput, GetBucketTagging = tagging::get_bucket;
+    get_bucket_tagging(GetBucketTaggingInput) -> GetBucketTaggingOutput, GetBucketTagging = tagging::get_bucket => written;
     put_bucket_tagging(PutBucketTaggingInput) -> PutBucketTaggingOutput, PutBucketTagging = tagging::put_bucket;
     delete_bucket_tagging(DeleteBucketTaggingInput) -> DeleteBucketTaggingOutput, PutBucketTagging = tagging::delete_bucket;
-    get_bucket_cors(GetBucketCorsInput) -> GetBucketCorsOutput, GetBucketCORS = cors::get_bucket;
+    get_bucket_cors(GetBucketCorsInput) -> GetBucketCorsOutput, GetBucketCORS = cors::get_bucket => written;
     put_bucket_cors(PutBucketCorsInput) -> PutBucketCorsOutput, PutBucketCORS = cors::put_bucket;
     delete_bucket_cors(DeleteBucketCorsInput) -> DeleteBucketCorsOutput, PutBucketCORS = cors::delete_bucket;
 
@@ -209,16 +226,16 @@ operations! {
     put_object_retention(PutObjectRetentionInput) -> PutObjectRetentionOutput, PutObjectRetention version existing retention = lock::put_retention;
     get_object_legal_hold(GetObjectLegalHoldInput) -> GetObjectLegalHoldOutput, GetObjectLegalHold version existing = lock::get_legal_hold;
     put_object_legal_hold(PutObjectLegalHoldInput) -> PutObjectLegalHoldOutput, PutObjectLegalHold version existing hold = lock::put_legal_hold;
-    get_bucket_lifecycle_configuration(GetBucketLifecycleConfigurationInput) -> GetBucketLifecycleConfigurationOutput, GetLifecycleConfiguration = lifecycle::get;
+    get_bucket_lifecycle_configuration(GetBucketLifecycleConfigurationInput) -> GetBucketLifecycleConfigurationOutput, GetLifecycleConfiguration = lifecycle::get => written;
     put_bucket_lifecycle_configuration(PutBucketLifecycleConfigurationInput) -> PutBucketLifecycleConfigurationOutput, PutLifecycleConfiguration = lifecycle::put;
     delete_bucket_lifecycle(DeleteBucketLifecycleInput) -> DeleteBucketLifecycleOutput, PutLifecycleConfiguration = lifecycle::delete;
     get_bucket_encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput, GetEncryptionConfiguration = encryption::get;
     put_bucket_encryption(PutBucketEncryptionInput) -> PutBucketEncryptionOutput, PutEncryptionConfiguration = encryption::put;
     delete_bucket_encryption(DeleteBucketEncryptionInput) -> DeleteBucketEncryptionOutput, PutEncryptionConfiguration = encryption::delete;
 
-    get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput, GetBucketAcl = acl::get_bucket;
+    get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput, GetBucketAcl = acl::get_bucket => written;
     put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput, PutBucketAcl = acl::put_bucket;
-    get_object_acl(GetObjectAclInput) -> GetObjectAclOutput, GetObjectAcl version existing = acl::get_object;
+    get_object_acl(GetObjectAclInput) -> GetObjectAclOutput, GetObjectAcl version existing = acl::get_object => written;
     put_object_acl(PutObjectAclInput) -> PutObjectAclOutput, PutObjectAcl version existing = acl::put_object;
     get_bucket_policy(GetBucketPolicyInput) -> GetBucketPolicyOutput, GetBucketPolicy = bucket_policy::get;
     put_bucket_policy(PutBucketPolicyInput) -> PutBucketPolicyOutput, PutBucketPolicy = bucket_policy::put;
@@ -230,7 +247,7 @@ operations! {
     get_bucket_replication(GetBucketReplicationInput) -> GetBucketReplicationOutput, GetReplicationConfiguration = replication::get;
     put_bucket_replication(PutBucketReplicationInput) -> PutBucketReplicationOutput, PutReplicationConfiguration = replication::put;
     delete_bucket_replication(DeleteBucketReplicationInput) -> DeleteBucketReplicationOutput, PutReplicationConfiguration = replication::delete;
-    get_bucket_website(GetBucketWebsiteInput) -> GetBucketWebsiteOutput, GetBucketWebsite = website::get;
+    get_bucket_website(GetBucketWebsiteInput) -> GetBucketWebsiteOutput, GetBucketWebsite = website::get => written;
     put_bucket_website(PutBucketWebsiteInput) -> PutBucketWebsiteOutput, PutBucketWebsite = website::put;
     delete_bucket_website(DeleteBucketWebsiteInput) -> DeleteBucketWebsiteOutput, DeleteBucketWebsite = website::delete;
     get_bucket_ownership_controls(GetBucketOwnershipControlsInput) -> GetBucketOwnershipControlsOutput, GetBucketOwnershipControls = acl::get_ownership;

@@ -69,12 +69,7 @@ impl Element {
                 other => xml.push(other),
             }
         }
-        // s3s would refuse this element; `encryption` reads it from the tree.
-        for child in self
-            .children
-            .iter()
-            .filter(|child| child.name != "BlockedEncryptionTypes")
-        {
+        for child in &self.children {
             child.write(xml);
         }
         xml.extend(["</", self.name, ">"]);

@@ -91,7 +91,7 @@ impl Terms {
             // The others are headers of each file.
             _ => {
                 let header = HeaderName::try_from(name.replace('_', "-"));
-                let (Ok(header), Ok(value)) = (header, HeaderValue::from_str(&value)) else {
+                let (Ok(header), Ok(value)) = (header, HeaderValue::from_bytes(value.as_bytes())) else {
                     return Err(refused(
                         StatusCode::BAD_REQUEST,
                         &format!("{name} is not a valid header value"),
@@ -237,7 +237,10 @@ async fn store_file(
         ("content-encoding", &field.content_encoding),
     ] {
         // What the form says of all files stands above what the browser says of one.
-        if let Some(value) = value.as_ref().and_then(|value| HeaderValue::from_str(value).ok()) {
+        if let Some(value) = value
+            .as_ref()
+            .and_then(|value| HeaderValue::from_bytes(value.as_bytes()).ok())
+        {
             headers.entry(HeaderName::from_static(name)).or_insert(value);
         }
     }

@@ -198,3 +198,11 @@ async fn sec_1_buckets_of_services_are_not_there() {
         refused.is("403 AccessDenied");
     }
 }
+
+#[tokio::test]
+async fn con_3_a_bucket_is_created_only_in_the_global_namespace() {
+    let edge = Edge::start().await;
+    let create = |namespace| Call::put("/bkt").header("x-amz-bucket-namespace", namespace);
+    create("account-regional").send(&edge).await.is("501 NotImplemented");
+    create("global").send(&edge).await.ok();
+}

@@ -8,6 +8,7 @@ mod buckets;
 mod classes;
 mod conditions;
 mod configuration;
+mod control_characters;
 mod copies;
 mod empty_options;
 mod encryption;

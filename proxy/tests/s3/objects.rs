@@ -197,7 +197,11 @@ async fn answers_may_be_overridden_by_whoever_signs() {
         .ok();
     let pairs = [
         ("response-content-type", "content-type", "foo/bar"),
-        ("response-content-disposition", "content-disposition", "bla"),
+        (
+            "response-content-disposition",
+            "content-disposition",
+            "attachment; filename=é.txt",
+        ),
         ("response-content-language", "content-language", "esperanto"),
         ("response-content-encoding", "content-encoding", "aaa"),
         ("response-expires", "expires", "123"),
@@ -249,4 +253,16 @@ async fn what_is_not_there_is_told_by_its_kind() {
         .send(&edge)
         .await
         .is("404 NoSuchVersion");
+}
+
+#[tokio::test]
+async fn sec_1_the_operation_that_a_client_names_in_x_id_is_not_trusted() {
+    let edge = Edge::with_bucket().await;
+    Call::put("/bkt/o").body("kept").send(&edge).await.ok();
+    let untag = Call::delete("/bkt/o")
+        .query("tagging", "")
+        .query("x-id", "DeleteObject");
+    untag.send(&edge).await.ok();
+    let get = Call::get("/bkt/o").query("x-id", "Unknown");
+    assert_eq!(get.send(&edge).await.ok().text(), "kept");
 }

@@ -38,6 +38,7 @@ const WORDS: &[&str] = &[
     "range: bytes=100-",
     "x-amz-acl: public-read-write",
     "x-amz-acl: private",
+    "x-amz-bucket-namespace: account-regional",
     "x-amz-bypass-governance-retention: true",
     "x-amz-copy-source: /bkt/hidden",
     "x-amz-copy-source: bkt/o?versionId={version} + x-amz-metadata-directive: COPY + x-amz-tagging-directive: COPY",
@@ -86,9 +87,10 @@ const HEADERS: &str = "bytes cache-control close connection content-disposition 
 /// Headers that only s3s reads, in the version that [`S3S`] names.
 const OF_S3S: &str = "x-amz-bucket-object-lock-token x-amz-confirm-remove-self-bucket-access x-amz-max-parts \
     x-amz-mp-object-size x-amz-part-number-marker x-amz-request-token x-amz-skip-destination-validation \
-    x-amz-transition-default-minimum-object-size";
-/// Another version may read other headers: look at what its `ops/generated.rs` takes from requests.
-const S3S: &str = "s3s = \"=0.14.1\"";
+    x-amz-transition-default-minimum-object-size x-amz-checksum-md5 x-amz-checksum-sha512 x-amz-checksum-xxhash128 \
+    x-amz-checksum-xxhash3 x-amz-checksum-xxhash64 x-amz-client-token x-amz-object-if-match";
+/// Another version may read other headers: look at what its `ops/generated` takes from requests.
+const S3S: &str = "s3s = \"=0.17.0\"";
 
 /// In the bodies of the owner's objects.
 const CONTENTS: [&str; 3] = ["kept-1", "first-2", "hidden-3"];

@@ -320,3 +320,20 @@ async fn virtual_hosts_name_buckets() {
         .await
         .is("404 NoSuchBucket");
 }
+
+#[tokio::test]
+async fn a_signed_url_may_carry_a_header_that_is_not_ascii() {
+    let edge = Edge::with_bucket().await;
+    let by_url = Call::put("/bkt/url").query("x-amz-meta-a", "é");
+    let by_url = by_url.signed(Signature::Presigned { expires: 60, at: None });
+    by_url.send(&edge).await.ok();
+    Call::put("/bkt/header")
+        .header("x-amz-meta-a", "é")
+        .send(&edge)
+        .await
+        .ok();
+    let expected = Call::head("/bkt/header").send(&edge).await.ok();
+    let stored = Call::head("/bkt/url").send(&edge).await.ok();
+    assert_ne!(stored.header("x-amz-meta-a"), "");
+    assert_eq!(stored.header("x-amz-meta-a"), expected.header("x-amz-meta-a"));
+}

@@ -256,7 +256,7 @@ async fn a_form_says_what_holds_for_all_its_files() {
         field("max_file_count", "9"),
         field("expires", &expires.to_string()),
         field("signature", &signature),
-        field("content-type", "text/plain"),
+        field("content-type", "text/plain; name=é"),
         field("content-encoding", "gzip"),
     ]
     .concat();
@@ -277,7 +277,7 @@ async fn a_form_says_what_holds_for_all_its_files() {
     let told = head("/c/b/index.html").send(&edge).await.is(200);
     assert_eq!(
         (told.header("content-type"), told.header("content-encoding")),
-        ("text/plain", "gzip")
+        ("text/plain; name=é", "gzip")
     );
     let twice = terms + &field("Content-Type", "text/html") + &file("evil.html");
     send(twice).send(&edge).await.is(400);

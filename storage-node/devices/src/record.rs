@@ -103,7 +103,11 @@ impl SegmentHeader {
 
     /// The version of a header that a newer release wrote.
     pub(super) fn newer_version(bytes: &[u8]) -> Option<u32> {
-        let versions = bytes.chunks_exact(HEADER_COPY_BYTES).filter_map(Self::version_of);
+        let versions = bytes
+            .as_chunks::<HEADER_COPY_BYTES>()
+            .0
+            .iter()
+            .filter_map(|copy| Self::version_of(copy));
         versions.max().filter(|version| *version > u32::from(VERSION))
     }
 
@@ -277,7 +281,7 @@ impl Record {
             5 => Kind::Seal,
             _ => return None,
         };
-        let frame_crcs = table.chunks_exact(4).map(|crc| le_u32(crc, 0)).collect();
+        let frame_crcs = table.as_chunks().0.iter().copied().map(u32::from_le_bytes).collect();
         Some(Self {
             place,
             covered: le_u32(head, 20),

@@ -197,7 +197,7 @@ impl Index for RocksIndex {
         for (segment, row) in &batch.rows {
             match row {
                 Some(row) => {
-                    let bytes = postcard::to_extend(row, vec![ROW_VERSION]);
+                    let bytes = postcard::serialize_with_flavor(row, vec![ROW_VERSION]);
                     let bytes = bytes.map_err(|error| IndexError(error.to_string()))?;
                     writes.put_cf(&segments, segment.to_be_bytes(), bytes);
                 }

@@ -90,8 +90,9 @@ pub fn decode_row<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
 
 fn encode<T: Serialize + ?Sized>(format: u8, value: &T) -> Vec<u8> {
     let bytes = Vec::with_capacity(256);
-    let mut bytes = postcard::to_extend(&format, bytes).expect("a byte always encodes");
-    bytes = postcard::to_extend(value, bytes).expect("model types have known lengths, so they always encode");
+    let mut bytes = postcard::serialize_with_flavor(&format, bytes).expect("a byte always encodes");
+    bytes =
+        postcard::serialize_with_flavor(value, bytes).expect("model types have known lengths, so they always encode");
     bytes
 }
 

@@ -252,7 +252,7 @@ impl Extensions {
     }
 
     fn with(mut self, number: u16, value: Option<impl Serialize>) -> Self {
-        match value.map(|value| postcard::to_extend(&value, Vec::new()).expect("an extension always encodes")) {
+        match value.map(|value| postcard::to_vec(&value).expect("an extension always encodes")) {
             Some(bytes) => self.0.insert(number, bytes.into()),
             None => self.0.remove(&number),
         };

@@ -199,7 +199,8 @@ pub enum BadBody {
 /// Writes any of this module's values as a call's or an answer's body.
 #[must_use]
 pub fn encode<T: Serialize>(value: &T) -> Bytes {
-    let body = postcard::to_extend(value, vec![CALLS_FORMAT]).expect("these types have nothing postcard cannot write");
+    let body = postcard::serialize_with_flavor(value, vec![CALLS_FORMAT])
+        .expect("these types have nothing postcard cannot write");
     Bytes::from(body)
 }
 

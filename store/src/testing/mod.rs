@@ -166,7 +166,6 @@ impl Cluster {
 }
 
 /// A body in pieces of `piece_bytes`.
-#[must_use]
 pub fn body_in_pieces(bytes: &[u8], piece_bytes: usize) -> Body {
     let pieces: Vec<_> = bytes
         .chunks(piece_bytes.max(1))
@@ -176,7 +175,6 @@ pub fn body_in_pieces(bytes: &[u8], piece_bytes: usize) -> Body {
 }
 
 /// A body in one piece.
-#[must_use]
 pub fn body(bytes: &[u8]) -> Body {
     body_in_pieces(bytes, bytes.len())
 }

@@ -250,8 +250,7 @@ impl Search<'_> {
     fn candidates(&self, node: &Node) -> Vec<usize> {
         let mut earliest_end = u64::MAX;
         let mut found = Vec::new();
-        for at in node.first..self.operations.len() {
-            let operation = &self.operations[at];
+        for (at, operation) in self.operations.iter().enumerate().skip(node.first) {
             if operation.begun > earliest_end {
                 break;
             }

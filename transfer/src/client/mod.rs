@@ -39,7 +39,7 @@ pub fn check_endpoint(endpoint: &Endpoint, allow_unencrypted: bool) -> Result<()
     let texts = [&endpoint.user, &endpoint.exchange, &endpoint.routing_key]
         .into_iter()
         .chain(&endpoint.region);
-    let is_bad = |text: &String| HeaderValue::try_from(text).is_err();
+    let is_bad = |text: &String| HeaderValue::from_bytes(text.as_bytes()).is_err();
     let is_amqp = endpoint.kind == EndpointKind::Amqp;
     let why = match endpoint.kind {
         _ if trust.is_none() && !allow_unencrypted && !url.host_str().is_some_and(http_client::is_loopback) => {
@@ -222,5 +222,24 @@ impl Response {
                 Err(_) => Err(failed(silent().to_string())),
             }
         }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_and_secrets_may_have_any_character_but_a_control_character() {
+        let broker = |text: &str| Endpoint {
+            kind: EndpointKind::Amqp,
+            url: "amqp://127.0.0.1".to_owned(),
+            user: "halo".to_owned(),
+            secret: Some(text.to_owned()),
+            routing_key: text.to_owned(),
+            ..Endpoint::default()
+        };
+        assert!(check_endpoint(&broker("café"), false).is_ok());
+        assert!(check_endpoint(&broker("a\nb"), false).is_err());
     }
 }

@@ -98,7 +98,7 @@ impl Call<'_> {
     }
 
     pub(crate) fn header(mut self, name: &'static str, value: impl ToString) -> Self {
-        match HeaderValue::try_from(value.to_string()) {
+        match HeaderValue::try_from(value.to_string().into_bytes()) {
             Ok(value) => drop(self.headers.insert(name, value)),
             Err(_) => self.is_malformed = true,
         }

@@ -80,7 +80,7 @@ async fn post(http: &Http, authorization: Option<&str>, json: String) -> Result<
         .header(header::CONTENT_LENGTH, json.len())
         .header(header::USER_AGENT, "Halo");
     if let Some(authorization) = authorization {
-        request = request.header(header::AUTHORIZATION, authorization);
+        request = request.header(header::AUTHORIZATION, authorization.as_bytes());
     }
     let request = request.body(body_of(json)).map_err(Error::invalid)?;
     let response = http.send(request).await?;

@@ -53,7 +53,6 @@ enum Client {
 
 impl Transfer {
     /// Runs until it is dropped.
-    #[must_use]
     pub fn deliver(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let (mut leases, mut idle) = (LeaseWatch::new(LEASE), LeaseWatch::new(IDLE_CHECK));

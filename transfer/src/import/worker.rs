@@ -26,7 +26,6 @@ const IMPORTS_AT_ONCE: usize = 2;
 
 impl Transfer {
     /// Runs until it is dropped.
-    #[must_use]
     pub fn run_imports(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let (mut leases, mut workers) = (LeaseWatch::new(LEASE), JoinSet::<()>::new());

@@ -271,7 +271,6 @@ impl Archive {
     }
 
     /// The verified runs of each part in one of the backup's layers.
-    #[must_use]
     pub fn read(&self, backup: &Manifest, layer: &Layer) -> BoxStream<'_, Result<Vec<Run>, Error>> {
         let (id, size) = ((backup.volume.id, layer.id), backup.size_bytes());
         let read = move |digest| self.data(id, digest, move |content| part::decode(content, size));

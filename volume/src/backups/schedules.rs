@@ -231,7 +231,6 @@ impl Volumes {
     }
 
     /// Runs the schedules and deletes the objects of deleted backups, forever.
-    #[must_use]
     pub fn watch_backups(self: Arc<Self>) -> BoxFuture<'static, ()> {
         async fn repeat<F: Future<Output = Result<(), Refusal>>>(round: impl Fn() -> F) {
             loop {

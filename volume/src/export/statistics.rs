@@ -95,7 +95,6 @@ impl Volumes {
 
 impl Exports {
     /// Refreshes limits and publishes statistics until the future is dropped.
-    #[must_use]
     pub fn run(self: Arc<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let mut parts = 0;

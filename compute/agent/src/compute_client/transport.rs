@@ -147,7 +147,9 @@ mod tests {
     /// Answers every request over TLS, and says where.
     async fn secure_server(CertifiedKey { cert, signing_key }: &CertifiedKey<rcgen::KeyPair>) -> String {
         let key = PrivateKeyDer::try_from(signing_key.serialize_der()).expect("a key");
-        let config = ServerConfig::builder().with_no_client_auth();
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+        let config = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+        let config = config.expect("versions").with_no_client_auth();
         let config = config
             .with_single_cert(vec![cert.der().clone()], key)
             .expect("they fit");

@@ -56,7 +56,6 @@ pub(crate) struct Matches {
 }
 
 /// Searches this process's log on request, for as long as it runs.
-#[must_use]
 pub fn respond((parts, log): (Arc<AdminParts>, PathBuf)) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let Some(client) = parts.operator.cluster() else { return };

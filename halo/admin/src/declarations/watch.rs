@@ -53,7 +53,6 @@ impl Outcome {
 }
 
 /// Runs for ever. `client` is one of this process's own admin API, so that the audit log has the changes.
-#[must_use]
 pub fn watch((path, client, outcome): (PathBuf, AdminClient, Outcome)) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let (mut last, mut responded) = (None, Instant::now());

@@ -113,7 +113,6 @@ impl History {
 }
 
 /// Publishes this process's traffic, and the VM hosts that it hears, for as long as it runs.
-#[must_use]
 pub fn report(parts: Arc<AdminParts>) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let name = &parts.process;

@@ -38,12 +38,12 @@ pub(super) struct TokenKey(pub(super) Zeroizing<[u8; 32]>);
 impl TokenKey {
     /// `None` if the claims are too large.
     pub(super) fn issue(&self, claims: &Claims, random: &[u8; 32]) -> Option<Issued> {
-        let mut plain = postcard::to_stdvec(claims)
+        let mut plain = postcard::to_vec(claims)
             .ok()
             .filter(|plain| plain.len() <= CLAIMS_BYTES_MAX)?;
         let percent_used = (100 * plain.len()).div_ceil(CLAIMS_BYTES_MAX);
         if let Some(parent) = &claims.session.parent_key {
-            plain = postcard::to_extend(parent, plain).ok()?;
+            plain = postcard::serialize_with_flavor(parent, plain).ok()?;
         }
         let (salt, id) = random.split_at(HEAD_BYTES - 1);
         let id = id.iter().map(|byte| char::from(BASE32[usize::from(byte % 32)]));

@@ -77,7 +77,10 @@ fn an_empty_folder_of_a_device_in_use_is_not_formatted() {
 /// The bytes of a segment with the number of another version in both copies of its header, and the check made anew.
 fn of_version(segment: &[u8], version: u32) -> Vec<u8> {
     let mut bytes = segment.to_vec();
-    for copy in bytes[..HEADER_BYTES as usize].chunks_exact_mut(HEADER_BYTES as usize / 2) {
+    for copy in bytes[..HEADER_BYTES as usize]
+        .as_chunks_mut::<{ HEADER_BYTES as usize / 2 }>()
+        .0
+    {
         copy[8..12].copy_from_slice(&version.to_le_bytes());
         let check = *blake3::hash(&copy[..88]).as_bytes();
         copy[88..120].copy_from_slice(&check);

@@ -103,7 +103,7 @@ pub(crate) fn raise_version_for(file: &File, version: u16, frame: &Frame) -> io:
 
 /// Writes one frame.
 pub(crate) fn write_frame(to: &mut dyn Write, frame: &Frame) -> io::Result<()> {
-    let body = postcard::to_stdvec(frame).map_err(io::Error::other)?;
+    let body = postcard::to_vec(frame).map_err(io::Error::other)?;
     let length = u32::try_from(body.len()).map_err(io::Error::other)?;
     to.write_all(&length.to_le_bytes())?;
     to.write_all(&checksum(&body).to_le_bytes())?;

@@ -168,8 +168,8 @@ pub(crate) enum UpkeepAnswer {
 /// Writes a message or an answer behind its header.
 pub(crate) fn encode<H: Serialize, T: Serialize>(header: &H, message: &T) -> Bytes {
     let impossible = "these types have nothing postcard cannot write";
-    let bytes = postcard::to_extend(header, vec![RAFT_FORMAT]).expect(impossible);
-    Bytes::from(postcard::to_extend(message, bytes).expect(impossible))
+    let bytes = postcard::serialize_with_flavor(header, vec![RAFT_FORMAT]).expect(impossible);
+    Bytes::from(postcard::serialize_with_flavor(message, bytes).expect(impossible))
 }
 
 /// The same, followed by the sender's lineage.

@@ -124,8 +124,7 @@ impl Packer {
 }
 
 fn encoded_bytes(envelope: &Envelope) -> usize {
-    let size = postcard::ser_flavors::Size::default();
-    postcard::serialize_with_flavor(envelope, size).expect("these types have nothing postcard cannot write")
+    postcard::serialized_size(envelope).expect("these types have nothing postcard cannot write")
 }
 
 fn stopped() -> ShardFault {

@@ -168,6 +168,6 @@ fn a_release_gets_no_snapshot_of_a_store_that_shuts_it_out() {
     // Release 0.1 knows the kinds of parts from 0 to 2, release 0.2 also 3, and release 0.3 also 4.
     for (reader, kind) in [(Release::V0_2, 3_u8), (Release::V0_3, 4), (Release::V0_4, 5)] {
         identity_row::write_for(store.as_ref(), &state.writer.identity_lock, WriteSet::new(), reader).unwrap();
-        assert_eq!(postcard::to_stdvec(&first_part()).unwrap(), [kind]);
+        assert_eq!(postcard::to_vec(&first_part()).unwrap(), [kind]);
     }
 }

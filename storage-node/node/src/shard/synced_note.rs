@@ -65,7 +65,7 @@ impl SyncedNote {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(e) => return Err(e),
         };
-        let slots = (0..).zip(bytes.chunks_exact(SLOT_BYTES));
+        let slots = (0..).zip(bytes.as_chunks::<SLOT_BYTES>().0);
         let whole = slots.filter_map(|(slot, bytes)| Some(Noted::decode(bytes)?.map(|noted| (slot, noted))));
         let whole: Vec<_> = whole.collect::<io::Result<_>>()?;
         Ok(whole.into_iter().max_by_key(|(_, noted)| noted.counter))

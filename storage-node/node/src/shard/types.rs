@@ -100,7 +100,8 @@ pub(crate) fn makes_leader(vote: Vote, node: ids::NodeId) -> bool {
 
 /// Writes a value of the log or state space.
 pub(crate) fn to_value<T: Serialize>(value: &T) -> Bytes {
-    let bytes = postcard::to_extend(value, vec![VALUE_FORMAT]).expect("these types have nothing postcard cannot write");
+    let bytes = postcard::serialize_with_flavor(value, vec![VALUE_FORMAT])
+        .expect("these types have nothing postcard cannot write");
     Bytes::from(bytes)
 }
 

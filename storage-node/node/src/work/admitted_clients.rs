@@ -147,7 +147,6 @@ pub async fn refuse_all(client: &ClusterClient, deadline: Duration) -> Result<()
 
 /// Reports who is admitted, and again after every change, until the future is dropped. Reports `None` while the system shard is
 /// unavailable, because it may return in an earlier state.
-#[must_use]
 pub fn follow(client: ClusterClient, report: Box<dyn Fn(Option<Admitted>) + Send + Sync>) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let mut changes = client.system_changes();

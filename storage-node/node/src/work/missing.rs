@@ -202,7 +202,7 @@ pub(super) async fn mark_damaged(
             Ok(_) => continue,
             Err(why) => {
                 // Where another shard is named, this one has hardly anything to say.
-                silent = silent.or(Some(why).filter(|_| hint.is_none_or(|hint| hint == shard)));
+                silent = silent.or(hint.is_none_or(|hint| hint == shard).then_some(why));
                 continue;
             }
         }

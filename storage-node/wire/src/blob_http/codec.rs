@@ -175,7 +175,7 @@ pub struct PolicyDigestCall {
 
 /// A POST body or its answer.
 pub(super) fn encode<T: Serialize>(value: &T) -> Bytes {
-    postcard::to_extend(value, vec![FORMAT])
+    postcard::serialize_with_flavor(value, vec![FORMAT])
         .expect("these types have nothing postcard cannot write")
         .into()
 }

@@ -293,7 +293,7 @@ fn refusal(Failure(fault, why): Failure) -> Reply {
     let mut reply = empty(fault.status());
     let headers = reply.response.headers_mut();
     headers.insert(FAULT_HEADER, header::HeaderValue::from(fault as u8 as u16));
-    if let Ok(why) = header::HeaderValue::from_str(&why) {
+    if let Ok(why) = header::HeaderValue::from_bytes(why.as_bytes()) {
         headers.insert(WHY_HEADER, why);
     }
     reply

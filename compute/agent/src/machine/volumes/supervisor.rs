@@ -195,7 +195,7 @@ impl Supervisor {
                 false => CHECK_INTERVAL,
             };
             if let Ok(Err(_)) = timeout(interval, desired.changed()).await {
-                return std::future::pending().await;
+                std::future::pending::<()>().await;
             }
         }
     }

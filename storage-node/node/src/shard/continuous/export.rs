@@ -173,7 +173,9 @@ impl Shards {
             digest: is_end.then_some(end.applied.digest),
             entries,
         };
-        let encoded = threads::blocking(move || postcard::to_extend(&content, Vec::with_capacity(bytes + bytes / 16)));
+        let encoded = threads::blocking(move || {
+            postcard::serialize_with_flavor(&content, Vec::with_capacity(bytes + bytes / 16))
+        });
         let encoded = encoded.await.map_err(|e| e.to_string())?;
         Ok((file, encoded.map_err(|e| e.to_string())?))
     }

@@ -36,9 +36,9 @@ fn log(bytes: &[u8]) -> Option<String> {
             batches += 1;
         }
     }
-    let written = postcard::to_stdvec(&log).expect("what is read can be written");
+    let written = postcard::to_vec(&log).expect("what is read can be written");
     let again = LogContent::decode(&written).expect("what is written is read");
-    assert_eq!(postcard::to_stdvec(&again).ok(), Some(written));
+    assert_eq!(postcard::to_vec(&again).ok(), Some(written));
     Some(format!(
         "log {} {} {}",
         log.entries.len().min(4),
