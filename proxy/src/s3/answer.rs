@@ -122,17 +122,13 @@ pub(crate) fn code_and_message(document: &[u8]) -> (String, String) {
             .map(|(value, _)| unescaped(value))
     };
     let code = element("Code").unwrap_or_else(|| "InternalError".to_owned());
-    let told = match element("Message") {
+    // The defaults of s3s are descriptions from AWS's manual, not the messages that AWS sends.
+    let default = S3ErrorCode::from_bytes(code.as_bytes()).and_then(|code| code.default_message());
+    let told = match element("Message").filter(|text| Some(text.as_str()) != default) {
         // The client knows which operation it asked for.
         Some(text) if text.ends_with(UNBUILT) => "The requested resource is not implemented".to_owned(),
-        // The defaults of s3s are descriptions from AWS's manual, not the messages that AWS sends.
-        Some(text)
-            if Some(text.as_str())
-                != S3ErrorCode::from_bytes(code.as_bytes()).and_then(|code| code.default_message()) =>
-        {
-            text
-        }
-        _ => message(&code).to_owned(),
+        Some(text) => text,
+        None => message(&code).to_owned(),
     };
     (code, told)
 }

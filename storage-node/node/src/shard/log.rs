@@ -129,6 +129,7 @@ fn reported_early_from(me: NodeId, vote: Option<Vote>, entries: &[Entry]) -> Opt
         .map(|entry| entry.log_id.index)
 }
 
+#[expect(clippy::result_large_err, reason = "the errors are those of openraft's traits")]
 impl ShardLog {
     /// Finds out where the shard's log stands, and removes what an unfinished purge left. Blocks on the store.
     ///

@@ -152,6 +152,7 @@ impl Drop for Hold {
     }
 }
 
+#[expect(clippy::result_large_err, reason = "the errors are those of openraft's traits")]
 impl ShardNetwork {
     pub(crate) fn new(node: &Arc<Node>, state: &Arc<ShardState>, contacts: &Arc<Contacts>, log: &ShardLog) -> Self {
         Self {
@@ -218,6 +219,7 @@ pub(crate) struct Link {
     commit_notice: CommitNotice,
 }
 
+#[expect(clippy::result_large_err, reason = "the errors are those of openraft's traits")]
 impl Link {
     fn new(network: &ShardNetwork, target: NodeId) -> Self {
         Self {
