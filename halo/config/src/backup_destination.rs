@@ -14,6 +14,8 @@ use halo_cli::secret::read_secret;
 use http_client::Server;
 use http_client::sigv4::Signer;
 use node::shard::continuous::{Destination, FILE_BYTES_MAX, FILES_MAX, FolderDestination};
+use quick_xml::events::Event;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::FilePath;
@@ -29,6 +31,7 @@ const LISTING_WITHIN: Duration = Duration::from_secs(600);
 /// Halo's own paths are shorter.
 const PATH_BYTES_MAX: usize = 256;
 const TOKEN_BYTES_MAX: usize = 4096;
+const START_TAG_BYTES_MAX: usize = 1024;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupDestinationSection {
@@ -121,6 +124,18 @@ struct Refusal {
     message: String,
 }
 
+/// Checks the length of all tags first, because the deserializer takes quadratic time for one whose attributes repeat.
+fn read_xml<T: DeserializeOwned>(body: &[u8]) -> Option<T> {
+    let mut reader = quick_xml::Reader::from_reader(body);
+    loop {
+        match reader.read_event().ok()? {
+            Event::Start(tag) | Event::Empty(tag) if tag.len() > START_TAG_BYTES_MAX => return None,
+            Event::Eof => return quick_xml::de::from_reader(body).ok(),
+            _ => {}
+        }
+    }
+}
+
 fn may_pass(response: &Answer) -> bool {
     matches!(response.status.as_u16(), 408 | 429 | 500 | 502..=504) || error_code(response) == "400 RequestTimeout"
 }
@@ -172,7 +187,7 @@ impl Bucket {
                     code if code.starts_with("507") || code.contains("Quota") => io::ErrorKind::StorageFull,
                     _ => io::ErrorKind::Other,
                 };
-                let refusal: Refusal = quick_xml::de::from_reader(response.body.as_slice()).unwrap_or_default();
+                let refusal: Refusal = read_xml(&response.body).unwrap_or_default();
                 let said = format!("{code} {}", refusal.message);
                 let said: String = said.trim().chars().filter(|c| !c.is_control()).take(200).collect();
                 (kind, format!("{method} was refused with {said}"))
@@ -198,7 +213,7 @@ impl Destination for Bucket {
             let mut query = vec![("list-type", "2"), ("prefix", prefix.as_str())];
             query.extend(after.as_ref().map(|(name, value)| (*name, value.as_str())));
             let body = self.send("GET", None, &query, Payload::empty()).await?;
-            let page: Page = quick_xml::de::from_reader(body.as_slice()).map_err(|_| malformed())?;
+            let page: Page = read_xml(&body).ok_or_else(malformed)?;
             let own = page
                 .contents
                 .iter()
@@ -269,6 +284,17 @@ mod tests {
         ] {
             assert!(outcome(&text).contains(wanted), "{text}");
         }
+    }
+
+    #[test]
+    fn a_response_with_a_long_tag_is_not_deserialized() {
+        let message = |padding: usize| {
+            let value = "x".repeat(padding);
+            let body = format!("<Error xmlns='x' a='{value}'><Message>no</Message></Error>");
+            read_xml::<Refusal>(body.as_bytes()).map(|refusal| refusal.message)
+        };
+        assert_eq!(message(100).as_deref(), Some("no"));
+        assert_eq!(message(START_TAG_BYTES_MAX), None);
     }
 
     #[tokio::test]

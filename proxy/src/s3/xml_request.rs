@@ -3,10 +3,10 @@
 //!
 //! Beyond XML 1.0, control characters are allowed, because keys may contain them.
 
-use quick_xml::NsReader;
+use quick_xml::Reader;
 use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::{BytesRef, BytesStart, Event};
-use quick_xml::name::ResolveResult;
+use quick_xml::name::{NamespaceResolver, ResolveResult};
 use s3s::S3Error;
 use s3s::dto::{Timestamp, TimestampFormat};
 
@@ -20,9 +20,9 @@ const ATTRIBUTES_MAX: usize = 16;
 const START_TAG_BYTES_MAX: usize = 1024;
 /// The longest text of one element, in bytes.
 const TEXT_BYTES_MAX: usize = 64 << 10;
-/// How much of a name or value an error message quotes, in characters.
 /// How a schema says how often a child may occur.
 const MARKS: [char; 3] = ['*', '+', '!'];
+/// How much of a name or value an error message quotes, in characters.
 const QUOTED_CHARS_MAX: usize = 64;
 
 /// An element that its schema allows.
@@ -92,7 +92,9 @@ enum Item<'a> {
 }
 
 struct Parser<'a> {
-    reader: NsReader<&'a [u8]>,
+    reader: Reader<&'a [u8]>,
+    /// `NsReader` would read a tag's attributes before its length is checked, in quadratic time if they repeat.
+    resolver: NamespaceResolver,
     is_ascii: bool,
     elements: usize,
     /// The root's namespace. Clients use several variants of AWS's, or none.
@@ -101,11 +103,12 @@ struct Parser<'a> {
 
 impl<'a> Parser<'a> {
     fn new(text: &'a str) -> Self {
-        let mut reader = NsReader::from_str(text);
+        let mut reader = Reader::from_str(text);
         reader.config_mut().expand_empty_elements = true;
         reader.config_mut().check_comments = true;
         Self {
             reader,
+            resolver: NamespaceResolver::default(),
             is_ascii: text.is_ascii(),
             elements: 0,
             namespace: None,
@@ -191,7 +194,10 @@ impl<'a> Parser<'a> {
                     self.admit(&start)?;
                     Item::Start(start)
                 }
-                Event::End(_) => Item::End,
+                Event::End(_) => {
+                    self.resolver.pop();
+                    Item::End
+                }
                 Event::Text(text) if text.contains("]]>") => return Err("]]> is outside a CDATA section".to_owned()),
                 Event::Text(text) => Item::Text(text.xml10_content().into_owned()),
                 Event::CData(text) => Item::Text(text.xml10_content().into_owned()),
@@ -220,7 +226,8 @@ impl<'a> Parser<'a> {
         if start.len() > START_TAG_BYTES_MAX {
             return Err(format!("a start tag is longer than {START_TAG_BYTES_MAX} bytes"));
         }
-        match self.reader.resolver().resolve_element(start.name()).0 {
+        self.resolver.push(start).map_err(|cause| quoted(&cause.to_string()))?;
+        match self.resolver.resolve_element(start.name()).0 {
             ResolveResult::Unbound => Ok(()),
             ResolveResult::Bound(given) if self.namespace.get_or_insert_with(|| given.0.to_owned()) == given.0 => {
                 Ok(())

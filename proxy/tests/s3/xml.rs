@@ -132,6 +132,28 @@ async fn documents_that_aws_or_minio_accept_are_accepted() {
     }
 }
 
+/// Reading the attributes would take quadratic time, and then report the second `xmlns`.
+#[tokio::test]
+async fn a_long_tag_is_refused_before_its_attributes_are_read() {
+    let edge = Edge::with_bucket().await;
+    let (value, repeats) = ("x".repeat(1000), " a=''".repeat(1000));
+    let refused = delete(&edge, format!("<Delete xmlns='x' a='{value}'{repeats} xmlns='y'/>")).await;
+    assert!(refused.is("400 MalformedXML").text().contains("start tag is longer"));
+}
+
+#[tokio::test]
+async fn a_namespace_prefix_ends_with_its_element() {
+    let edge = Edge::with_bucket().await;
+    let first = "<Object xmlns:s='x'><s:Key>a</s:Key></Object>";
+    delete(&edge, format!("<Delete>{first}</Delete>")).await.ok();
+    let refused = delete(
+        &edge,
+        format!("<Delete>{first}<Object><s:Key>b</s:Key></Object></Delete>"),
+    )
+    .await;
+    assert!(refused.is("400 MalformedXML").text().contains("unknown namespace"));
+}
+
 /// A new operation that s3s parses alone fails here.
 #[tokio::test]
 async fn every_operation_with_a_document_has_a_schema() {
