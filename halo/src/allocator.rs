@@ -22,7 +22,10 @@ use std::ptr::NonNull;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use mimalloc::sys::{mi_option_arena_max_object_size, mi_option_purge_delay, mi_option_set_default};
+use mimalloc::sys::{
+    mi_option_allow_thp, mi_option_arena_max_object_size, mi_option_arena_purge_mult, mi_option_purge_delay,
+    mi_option_set_default,
+};
 use mimalloc::{Arena, Heap, MiMalloc, ReserveOptions};
 use nix::libc;
 
@@ -39,8 +42,9 @@ const MEDIUM_MAX: usize = 512 << 10;
 const RETAINED_MAX: usize = 18 << 20;
 /// Address space only. Above the largest default budgets for data in flight.
 const LARGE_ARENA_BYTES: usize = 8 << 30;
-/// Ten times mimalloc's own.
 const PURGE_DELAY_MS: c_long = 10_000;
+/// By default mimalloc returns only whole huge pages, so one live page of 64 KiB would keep 2 MiB resident.
+const PURGE_PARTS_OF_HUGE_PAGES: c_long = 1;
 /// glibc retains this much at the end of each arena, and maps larger allocations one by one.
 const GLIBC_RETAINED_BYTES: c_int = 8 << 20;
 const TRIM_PERIOD: Duration = Duration::from_secs(60);
@@ -156,6 +160,8 @@ pub fn keep_freed_memory() {
     let retained_kib = c_long::try_from(RETAINED_MAX >> 10).unwrap_or(c_long::MAX);
     for (option, value) in [
         (mi_option_purge_delay, PURGE_DELAY_MS),
+        (mi_option_arena_purge_mult, 1),
+        (mi_option_allow_thp, PURGE_PARTS_OF_HUGE_PAGES),
         (mi_option_arena_max_object_size, retained_kib),
     ] {
         // SAFETY: the call stores one number in a table, and checks the index. No other thread reads the table yet.
@@ -250,10 +256,29 @@ mod tests {
             let before = resident_pages();
             drop(large);
             assert!(resident_pages() < before, "a large allocation was retained");
-            return assert_eq!(mimalloc::option_get(mi_option_purge_delay).to_string(), expected);
+            let [delay, factor] = [mi_option_purge_delay, mi_option_arena_purge_mult].map(mimalloc::option_get);
+            return assert_eq!((delay * factor).to_string(), expected);
         }
         run_again("freed_memory", None, "10000");
         run_again("freed_memory", Some("1234"), "1234");
+    }
+
+    #[test]
+    fn free_pages_between_live_ones_return_to_the_kernel() {
+        if std::env::var(EXPECTED).is_err() {
+            return run_again("free_pages_between", Some("1"), "1");
+        }
+        keep_freed_memory();
+        let blocks: Vec<_> = (0..8192).map(|_| vec![1_u8; 8 << 10]).collect();
+        let before = resident_pages();
+        let live: Vec<_> = blocks.into_iter().step_by(128).collect();
+        mimalloc::collect(true);
+        let returned_mib = before.saturating_sub(resident_pages()) / 256;
+        assert!(
+            returned_mib > 32,
+            "{returned_mib} of 64 MiB, beside {} blocks",
+            live.len()
+        );
     }
 
     #[test]
