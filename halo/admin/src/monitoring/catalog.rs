@@ -84,9 +84,9 @@ catalog! {
     Gauge "halo_metadata_backup_failing_nodes" () "Nodes whose last scheduled backup failed";
     Gauge "halo_metadata_backup_held_bytes" () "Disk space of deleted data that only scheduled backups need, with all copies";
     Gauge "halo_metadata_backup_unprotected" () "1 while filling disks are about to force reclaim of the newest backup's data, or have done so";
-    Counter "halo_unadmitted_requests_total" () "Requests that got 503 because clients are not admitted after a restore, or the process could not tell because the system shard was unavailable";
     Gauge "halo_restore_check_running" () "1 until restored metadata has been checked against the disks";
     Gauge "halo_check_pass_age_seconds" (check) "Time since scrub, or the search for missing copies, last completed a pass on all disks or shards";
+    Counter "halo_unadmitted_requests_total" () "Requests that got 503 because clients are not admitted after a restore, or the process could not tell because the system shard was unavailable";
 
     Gauge "halo_continuous_backup_lag_seconds" (place) "Age of the newest time that the continuous backup on the nodes or at the destination can restore; before the first, of its start. Only the system shard's leader reports this and the size";
     Gauge "halo_continuous_backup_bytes" (place) "Size of its files";
