@@ -14,6 +14,7 @@ use metadata::{codec, keys};
 use serde::{Deserialize, Serialize};
 use wire::calls::ShardFault;
 
+use super::envelope::Stores;
 use super::layout;
 use super::renewal::fatal;
 use super::shards::{Running, Shards};
@@ -57,10 +58,11 @@ pub(super) fn layout_in(rows: &dyn ReadRows, configured: u64) -> Option<ShardLay
 
 /// The shards of the last addition that name this store as a founder, each with all its founders. DUR-5: every founder names
 /// the same members, and a store that has replaced a founder's knows nothing of its votes.
-pub(crate) fn founded_by(shards: &ShardCount, node: NodeId, incarnation: u128) -> BTreeMap<ShardId, BTreeSet<NodeId>> {
-    let (store, all) = (format!("{incarnation:032x}"), shards.founders.iter());
-    all.filter(|(_, founders)| founders.get(&node.0) == Some(&store))
-        .map(|(shard, founders)| (ShardId(*shard), founders.keys().copied().map(NodeId).collect()))
+pub(crate) fn founded_by(shards: &ShardCount, node: NodeId, incarnation: u128) -> BTreeMap<ShardId, Stores> {
+    let parse = |(node, store): (&u64, &String)| Some((NodeId(*node), u128::from_str_radix(store, 16).ok()?));
+    let all = shards.founders.iter();
+    all.filter_map(|(shard, founders)| Some((ShardId(*shard), founders.iter().map(parse).collect::<Option<Stores>>()?)))
+        .filter(|(_, founders)| founders.get(&node) == Some(&incarnation))
         .collect()
 }
 
@@ -108,7 +110,7 @@ impl Shards {
         };
         let (identity, known) = (running.node.identity, *running.node.key_shards.lock());
         let own = founded_by(&layout.shards, identity.node, identity.incarnation);
-        for (shard, members) in own
+        for (shard, founders) in own
             .into_iter()
             .filter(|(shard, _)| shard.0 > known.ready.max(layout.ready()))
         {
@@ -116,6 +118,8 @@ impl Shards {
             if !running.learn_lineage(nodes).await {
                 return Err(ShardFault::Unavailable("the system shard did not respond".into()));
             }
+            let members: BTreeSet<NodeId> = founders.keys().copied().collect();
+            running.node.register(founders).await.map_err(fatal)?;
             group.initialize(&members).await?;
         }
         Ok(())
@@ -149,7 +153,8 @@ mod tests {
             ..ShardCount::default()
         };
         let of_node_1 = |store| founded_by(&shards, NodeId(1), store);
-        assert_eq!(of_node_1(0xa), [(ShardId(4), [NodeId(1), NodeId(2)].into())].into());
+        let founders = Stores::from([(NodeId(1), 0xa), (NodeId(2), 0xb)]);
+        assert_eq!(of_node_1(0xa), [(ShardId(4), founders)].into());
         assert_eq!(of_node_1(0xb), BTreeMap::new());
     }
 }

@@ -12,7 +12,7 @@
 //! The same note deactivates a replica that has lost entries, after an operator has accepted that loss for other shards. Until it
 //! has regained what the shard had committed, it starts no election and votes for no candidate that lacks those entries too
 //! (`recovery`). This also applies to a replica whose store was rolled back, for example by a VM snapshot: a heartbeat shows
-//! which entries it had acknowledged.
+//! which entries it had acknowledged. And it applies to a replica that passes outdated member lists while it catches up.
 //!
 //! Knows: one replica and its peers. Must not know: why the check is requested (`renewal`, `node::work`).
 
@@ -29,9 +29,10 @@ use wire::CallKind;
 use super::envelope::{UpkeepAnswer, UpkeepMessage};
 use super::feed::HISTORY_APART;
 use super::group::ShardGroup;
+use super::introductions::member_lists;
 use super::layout;
 use super::shards::Shards;
-use super::types::{LogId, from_value, to_value};
+use super::types::{Entry, LogId, from_value, to_value};
 use super::writer::{Durability, Writer};
 use crate::shard::{ReadSpaces, Space, StoreFailed, WriteSet};
 
@@ -195,6 +196,26 @@ impl ShardGroup {
         self.allow_elections(false);
         let nodes = self.voters();
         departures.note(self.shard, Members { at: confirmed, nodes }).await
+    }
+
+    /// Entries may bring a member list that the leader's, at entry `current`, has replaced. If the leader failed just then, this
+    /// replica would start an election by that list, and a node on it that has an empty store by now would vote for it.
+    pub(super) async fn note_outdated_members(
+        &self,
+        entries: &[Entry],
+        current: Option<LogId>,
+    ) -> Result<(), StoreFailed> {
+        let me = self.node.identity.node.0;
+        let Some(at) = current.filter(|_| member_lists(entries).any(|list| list.voter_ids().any(|voter| voter == me)))
+        else {
+            return Ok(());
+        };
+        if !reaches(self.last_entry().max(entries.last().map(|entry| entry.log_id)), at) {
+            let nodes = self.voters();
+            self.node.departures.note(self.shard, Members { at, nodes }).await?;
+            self.allow_elections(false);
+        }
+        Ok(())
     }
 
     /// Whether this replica is left behind. The note ends when its log has come to where the shard had gone on.

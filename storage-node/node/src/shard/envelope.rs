@@ -1,9 +1,9 @@
 //! The wire format of Raft messages between nodes.
 //!
 //! ```text
-//! request  = version (1 byte, RAFT_FORMAT) | postcard(Header) | postcard(message) | lineage
-//! response = version (1 byte, RAFT_FORMAT) | postcard(AnswerHeader) | postcard(Result<response, RaftFault>) | lineage
-//! lineage  = 16 bytes, little-endian, or nothing (see `lineage`); releases before 0.4 ignore it
+//! request  = version (1 byte, RAFT_FORMAT) | postcard(Header) | postcard(message) | trailer
+//! response = version (1 byte, RAFT_FORMAT) | postcard(AnswerHeader) | postcard(Result<response, RaftFault>) | trailer
+//! trailer  = postcard(Trailer), or nothing if that is empty; releases before 0.4 ignore it
 //!
 //! kind          message          response
 //! RaftAppend    AppendMessage    AppendEntriesResponse
@@ -59,6 +59,38 @@ pub(crate) struct AnswerHeader {
     #[serde(skip)]
     pub(crate) lineage: Option<u128>,
 }
+
+/// The incarnations of some nodes' stores.
+pub(crate) type Stores = BTreeMap<NodeId, u128>;
+
+/// What follows a message.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Trailer {
+    /// The sender's restore (see `lineage`).
+    pub(crate) lineage: Option<u128>,
+    pub(crate) introduction: Introduction,
+}
+
+/// What a leader says about the shard's members (see `introductions`).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Introduction {
+    /// The entry with the newest member list that it has applied.
+    pub(crate) listed_at: Option<LogId>,
+    /// The stores of the nodes on that list, and on later ones in the message.
+    pub(crate) stores: Stores,
+}
+
+/// A message that a node sends.
+pub(crate) trait Request: Serialize {
+    fn introduction(&self) -> Introduction {
+        Introduction::default()
+    }
+}
+
+impl Request for AppendMessage {}
+impl Request for VoteMessage {}
+impl Request for SnapshotMessage {}
+impl Request for UpkeepMessage {}
 
 /// Why a Raft message was not handled.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -172,11 +204,12 @@ pub(crate) fn encode<H: Serialize, T: Serialize>(header: &H, message: &T) -> Byt
     Bytes::from(postcard::serialize_with_flavor(message, bytes).expect(impossible))
 }
 
-/// The same, followed by the sender's lineage.
-pub(crate) fn encode_with<H: Serialize, T: Serialize>(header: &H, message: &T, lineage: Option<u128>) -> Bytes {
-    match lineage {
-        Some(id) => encode(header, &(message, id.to_le_bytes())),
-        None => encode(header, message),
+/// The same, followed by a trailer.
+pub(crate) fn encode_with<H: Serialize, T: Serialize>(header: &H, message: &T, trailer: &Trailer) -> Bytes {
+    if *trailer == Trailer::default() {
+        encode(header, message)
+    } else {
+        encode(header, &(message, trailer))
     }
 }
 
@@ -188,8 +221,12 @@ pub(crate) fn decode_header<H: DeserializeOwned>(body: &[u8]) -> Result<(H, &[u8
     }
 }
 
-/// Reads what follows a header: the message and its lineage.
-pub(crate) fn decode_message<T: DeserializeOwned>(rest: &[u8]) -> Result<(T, Option<u128>), BadBody> {
+/// Reads what follows a header: the message and its trailer.
+pub(crate) fn decode_message<T: DeserializeOwned>(rest: &[u8]) -> Result<(T, Trailer), BadBody> {
     let (message, tail) = postcard::take_from_bytes(rest).map_err(|e| BadBody::Garbled(e.to_string()))?;
-    Ok((message, tail.first_chunk().copied().map(u128::from_le_bytes)))
+    let trailer = match tail {
+        [] => Trailer::default(),
+        _ => postcard::from_bytes(tail).map_err(|e| BadBody::Garbled(e.to_string()))?,
+    };
+    Ok((message, trailer))
 }

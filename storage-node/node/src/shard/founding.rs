@@ -15,7 +15,8 @@ use wire::calls::ShardFault;
 
 use super::group::ShardGroup;
 use super::layout;
-use super::types::to_value;
+use super::renewal::Newcomer;
+use super::types::{LogId, to_value};
 use super::writer::Durability;
 use crate::shard::{ReadSpaces, Space, StoreFailed, WriteSet};
 
@@ -59,6 +60,13 @@ impl ShardGroup {
             self.note_founding(false).await?;
         }
         fault_of_initializing(initialized, self.node.quarantined())
+    }
+
+    /// DUR-5: whether a candidate whose log ends at `last` bootstraps a shard that exists. A store that came later knows that it
+    /// does, even without a replica of it.
+    pub(super) fn would_found_again(&self, last: Option<LogId>) -> bool {
+        let came_later = *self.node.newcomer.borrow() != Newcomer::No;
+        came_later && self.shard.0 <= self.node.key_shards.lock().ready && last.is_none_or(|last| last.index == 0)
     }
 
     /// True for the replica that gave the shard its first members, until [`Self::end_founding`].

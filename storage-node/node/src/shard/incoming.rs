@@ -104,6 +104,9 @@ impl ShardGroup {
             VoteMessage::Vote(request) if self.lets_forget(request.last_log_id).await => Err(RaftFault::Stopped(
                 "it has not yet caught up with the entries committed without it".into(),
             )),
+            VoteMessage::Vote(request) if self.would_found_again(request.last_log_id) => {
+                Err(RaftFault::Stopped("the shard was bootstrapped before".into()))
+            }
             VoteMessage::Vote(request) => {
                 let (candidate, asked) = (request.vote, request.last_log_id);
                 let response = self.raft.vote(request).await.map_err(|e| stopped(&e))?;
@@ -117,7 +120,7 @@ impl ShardGroup {
                 Ok(VoteAnswer::Vote(response))
             }
             VoteMessage::TakeOver { last } => {
-                let may_lead = self.may_stand() && self.node.writer.damage().is_none();
+                let may_lead = !self.is_left_behind().await && self.may_stand() && self.node.writer.damage().is_none();
                 let taking_over = may_lead && self.take_over(last).await;
                 Ok(VoteAnswer::TakingOver(taking_over))
             }

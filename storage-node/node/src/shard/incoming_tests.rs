@@ -8,13 +8,16 @@ use ids::{ClusterId, NodeId, RequestId, ShardId};
 use metadata::codec::encode_batch;
 use metadata::command::{Batch, Command, Envelope, RecordCondition};
 use openraft::raft::VoteRequest;
-use openraft::{CommittedLeaderId, EntryPayload};
+use openraft::{CommittedLeaderId, EntryPayload, Membership};
 use wire::status::DISK_FULL;
 use wire::{CallKind, Caller, Channel, WireError};
 
 use super::super::departure::Members;
+use super::super::envelope::{Header, Trailer, encode_with};
 use super::super::faulty::StoreFaults;
+use super::super::node_parts::PeerFault;
 use super::super::options::ShardOptions;
+use super::super::renewal::Newcomer;
 use super::super::room::DiskSpace;
 use super::super::shards::Shards;
 use super::super::snapshot::PartRow;
@@ -41,7 +44,7 @@ fn vote() -> Vote {
 struct Receiver {
     _dir: tempfile::TempDir,
     faults: Arc<StoreFaults>,
-    _shards: Shards,
+    shards: Shards,
     group: Arc<ShardGroup>,
 }
 
@@ -59,7 +62,7 @@ impl Receiver {
             _dir: dir,
             faults,
             group: shards.group(ShardId::SYSTEM).unwrap(),
-            _shards: shards,
+            shards,
         }
     }
 
@@ -177,6 +180,12 @@ async fn dur_5_a_replica_that_lacks_what_was_decided_gives_no_vote() {
     node.departures.note(shard, decided).await.unwrap();
     let refused = receiver.asked_for_its_vote().await;
     assert!(matches!(refused, Err(RaftFault::Stopped(_))), "{refused:?}");
+    let asked =
+        node.call_peer::<_, VoteAnswer>(NodeId(2), shard, CallKind::RaftVote, &VoteMessage::Room, Duration::MAX);
+    assert!(
+        matches!(asked.await, Err(PeerFault::LeftBehind)),
+        "it asks for none either"
+    );
     node.departures.forget(shard);
     assert!(matches!(receiver.asked_for_its_vote().await, Ok(VoteAnswer::Vote(vote)) if vote.vote_granted));
 }
@@ -198,6 +207,60 @@ async fn dur_5_a_replica_that_lacks_what_it_has_confirmed_gives_no_vote() {
     assert_eq!(answer, AppendEntriesResponse::Conflict);
     let refused = receiver.asked_for_its_vote().await;
     assert!(matches!(refused, Err(RaftFault::Stopped(_))), "{refused:?}");
+}
+
+#[tokio::test]
+async fn dur_5_a_replica_that_catches_up_does_not_vote_by_an_outdated_member_list() {
+    for (listed_at, votes) in [(9, false), (0, true)] {
+        let receiver = Receiver::start().await;
+        let id = |index| LogId::new(CommittedLeaderId::new(1, 2), index);
+        let payload = EntryPayload::Membership(Membership::new(vec![[1, 2, 3].into()], None));
+        let request = AppendEntriesRequest {
+            vote: vote(),
+            prev_log_id: None,
+            entries: vec![Entry { log_id: id(0), payload }],
+            leader_commit: None,
+        };
+        let header = Header {
+            cluster: ClusterId(1),
+            from: NodeId(2),
+            incarnation: 2,
+            expects: None,
+            clock_ms: 0,
+            shard: ShardId::SYSTEM,
+        };
+        let mut trailer = Trailer::default();
+        trailer.introduction.listed_at = Some(id(listed_at));
+        let body = encode_with(&header, &AppendMessage { digest: None, request }, &trailer);
+        let leader = wire::Peer {
+            node: Some(header.from),
+            process: 2,
+        };
+        receiver.shards.handle_raft(&leader, CallKind::RaftAppend, &body).await;
+        let listed = receiver.group.raft.wait(Some(Duration::from_secs(30)));
+        listed.voter_ids([1, 2, 3], "it has the list").await.unwrap();
+        assert_eq!(receiver.group.votes(), votes, "the leader's list is entry {listed_at}");
+        let handover = receiver
+            .group
+            .on_vote(VoteMessage::TakeOver { last: Some(id(0)) })
+            .await;
+        assert!(
+            matches!(handover, Ok(VoteAnswer::TakingOver(taken)) if taken == votes),
+            "{handover:?}"
+        );
+    }
+}
+
+/// The candidate runs on a replaced computer, whose configuration still names the founders.
+#[tokio::test]
+async fn dur_5_a_store_that_came_later_helps_nobody_to_bootstrap_a_shard_again() {
+    let receiver = Receiver::start().await;
+    let founder = || VoteMessage::Vote(VoteRequest::new(Vote::new(1, 2), Some(LogId::default())));
+    receiver.group.node.newcomer.send_replace(Newcomer::Admitted);
+    let refused = receiver.group.on_vote(founder()).await;
+    assert!(matches!(refused, Err(RaftFault::Stopped(_))), "{refused:?}");
+    receiver.group.node.newcomer.send_replace(Newcomer::No);
+    assert!(matches!(receiver.group.on_vote(founder()).await, Ok(VoteAnswer::Vote(vote)) if vote.vote_granted));
 }
 
 /// A restarted replica has its log but no commit index, and a new leader sends that only along with entries.

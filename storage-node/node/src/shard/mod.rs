@@ -27,9 +27,10 @@
 //! that says what to do.
 //!
 //! Peers detect a folder that was wiped entirely. Each Raft request and response carries its sender's incarnation and the one
-//! that it expects at the receiver. Every node durably records the first incarnation that it sees for each node id and rejects
-//! any other. A node that is rejected this way quarantines itself. It rejoins as a new member, with an empty store and a new
-//! incarnation. `renewal` has the steps, `store_identity` the decision table, and `synced_note` the file.
+//! that it expects at the receiver. Every node durably records the first incarnation that it sees for each node id, or that a
+//! leader names (`introductions`), and rejects any other. A node that is rejected this way quarantines itself. It rejoins as a new
+//! member, with an empty store and a new incarnation. `renewal` has the steps, `store_identity` the decision table, and
+//! `synced_note` the file.
 //!
 //! If no majority is left, an operator decides (`recovery`). If only a replica's rows have diverged, it fetches them again
 //! without these steps (`comparing`). A replica that cannot read some of its rows keeps voting until the others no longer need it
@@ -79,6 +80,7 @@ mod groups;
 mod handover;
 mod identity_row;
 mod incoming;
+mod introductions;
 mod late_store;
 mod layout;
 mod leadership;

@@ -20,7 +20,7 @@ use wire::{CallKind, WireError};
 use super::commit_notice::CommitNotice;
 use super::comparing::WRONG_CANDIDATE;
 use super::elections::Elections;
-use super::envelope::{AppendMessage, RaftFault, SnapshotAnswer, SnapshotMessage, VoteAnswer, VoteMessage};
+use super::envelope::{AppendMessage, RaftFault, Request, SnapshotAnswer, SnapshotMessage, VoteAnswer, VoteMessage};
 use super::log::ShardLog;
 use super::own_sync::OwnSync;
 use super::snapshot::{Part, read_parts};
@@ -235,7 +235,7 @@ impl Link {
         self.network.state.shard
     }
 
-    async fn call<M: serde::Serialize, A: serde::de::DeserializeOwned>(
+    async fn call<M: Request, A: serde::de::DeserializeOwned>(
         &self,
         kind: CallKind,
         message: &M,
@@ -270,7 +270,10 @@ impl Link {
     /// after its sync.
     async fn send_append(&self, message: &AppendMessage) -> Result<AppendEntriesResponse<u64>, PeerFault> {
         let (interval, deadline) = (self.heartbeat_interval(), self.append_deadline());
-        let mut call = std::pin::pin!(self.call(CallKind::RaftAppend, message, deadline));
+        let entries = &message.request.entries;
+        let applied = (!entries.is_empty()).then(|| self.network.state.applied().membership);
+        let request = self.network.node.introducing(message, applied.as_ref(), entries);
+        let mut call = std::pin::pin!(self.call(CallKind::RaftAppend, &request, deadline));
         for _ in 1..deadline.as_millis() / interval.as_millis().max(1) {
             match tokio::time::timeout(interval, &mut call).await {
                 Ok(response) => return response,
@@ -355,9 +358,14 @@ impl Link {
                 (limits.snapshot_part_deadline, PART_ATTEMPTS)
             }
         };
+        let members = match &message.part {
+            Part::Begin { applied, .. } => Some(&applied.membership),
+            _ => None,
+        };
+        let request = self.network.node.introducing(message, members, &[]);
         let mut attempt = 1;
         loop {
-            match self.call(CallKind::RaftSnapshot, message, deadline).await {
+            match self.call(CallKind::RaftSnapshot, &request, deadline).await {
                 Ok(answer) => return Ok(answer),
                 Err(PeerFault::Wire(e)) if attempt < attempts => {
                     tracing::debug!(error = %e, "resending a part of a snapshot");

@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use clock::{Rng, WallClock};
 use ids::{NodeId, ShardId};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Semaphore, watch};
 use wire::{CallKind, Channel, SharedCaller, WireError};
 
 use super::adding::KeyShards;
 use super::departure::Departures;
-use super::envelope::{self, AnswerHeader, Header, RaftFault, UpkeepAnswer, UpkeepMessage};
+use super::envelope::{self, AnswerHeader, Header, RaftFault, Request, Trailer, UpkeepAnswer, UpkeepMessage};
 use super::lineage::Lineage;
 use super::options::ShardOptions;
 use super::peers::Peers;
@@ -100,7 +99,7 @@ impl Node {
     }
 
     /// Sends a Raft message and checks that the store that answers is the one known (DUR-5).
-    pub(crate) async fn call_peer<M: Serialize, A: DeserializeOwned>(
+    pub(crate) async fn call_peer<M: Request, A: DeserializeOwned>(
         &self,
         target: NodeId,
         shard: ShardId,
@@ -115,7 +114,7 @@ impl Node {
     }
 
     /// The same for a question that decides nothing: a store that is being examined may ask it too.
-    pub(crate) async fn ask_peer<M: Serialize, A: DeserializeOwned>(
+    pub(crate) async fn ask_peer<M: Request, A: DeserializeOwned>(
         &self,
         target: NodeId,
         shard: ShardId,
@@ -151,7 +150,7 @@ impl Node {
     }
 
     /// Sends a Raft message and reads the answer, whoever gives it.
-    pub(super) async fn exchange<M: Serialize, A: DeserializeOwned>(
+    pub(super) async fn exchange<M: Request, A: DeserializeOwned>(
         &self,
         target: NodeId,
         shard: ShardId,
@@ -171,13 +170,17 @@ impl Node {
         if kind != CallKind::RaftUpkeep && self.departures.of(shard).is_some() {
             return Err(PeerFault::LeftBehind);
         }
-        let body = envelope::encode_with(&header, message, self.lineage.id());
+        let trailer = Trailer {
+            lineage: self.lineage.id(),
+            introduction: message.introduction(),
+        };
+        let body = envelope::encode_with(&header, message, &trailer);
         let called = self.caller.call(target, Channel::Raft, kind, body, deadline).await;
         let answer = called.inspect_err(|why| self.peers.note_silence(target, why))?;
         self.peers.note_answer(target);
         let malformed = |e: wire::calls::BadBody| RaftFault::Malformed(e.to_string());
         let (header, rest) = envelope::decode_header::<AnswerHeader>(&answer).map_err(malformed)?;
-        let (outcome, lineage) = envelope::decode_message(rest).map_err(malformed)?;
+        let (outcome, Trailer { lineage, .. }) = envelope::decode_message(rest).map_err(malformed)?;
         let outcome = match outcome {
             // A restore abandons the other nodes' stores unseen, which must not include those of a later restore.
             Err(RaftFault::SenderGivenUp) if self.lineage.is_later_than(lineage) => Err(RaftFault::SenderReplaced),

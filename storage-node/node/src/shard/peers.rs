@@ -21,6 +21,7 @@ use metadata::rows::Visit;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::envelope::Stores;
 use super::layout;
 use super::writer::{Durability, Writer};
 use crate::shard::{RowStore, Space, StoreFailed, WriteSet};
@@ -131,6 +132,22 @@ impl Peers {
         }
         self.keep(node, incarnation).await?;
         Ok(true)
+    }
+
+    /// Keeps the stores that another node has met, for the nodes that have none here.
+    pub(super) async fn register(&self, mut stores: Stores) -> Result<(), StoreFailed> {
+        let _learning = self.learning.lock().await;
+        stores.retain(|node, _| self.incarnation(*node).is_none());
+        if stores.is_empty() {
+            return Ok(());
+        }
+        let mut set = WriteSet::new();
+        for (node, store) in &stores {
+            set.put(Space::State, layout::peer(*node), to_row(&[*store]));
+        }
+        self.writer.write(set, Durability::Synced).await?;
+        self.incarnations.lock().extend(stores);
+        Ok(())
     }
 
     async fn keep(&self, node: NodeId, incarnation: u128) -> Result<(), StoreFailed> {

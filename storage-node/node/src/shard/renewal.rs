@@ -210,8 +210,8 @@ impl Shards {
         }
         refuse_living(&running.node, node)?;
         for group in running.groups.iter() {
-            // This leader added the node as a learner before it knew of the new store, and no entry has reached it.
-            if group.leads() && !group.voters().contains(&node) && !votes_in.contains(&group.shard) {
+            // The node became a learner or a founder before this leader knew of the new store, and no entry has reached it.
+            if group.leads() && !votes_in.contains(&group.shard) {
                 group.dismiss(node).await?;
             }
             let counted = group.metrics().membership_config.nodes().any(|(id, _)| *id == node.0);

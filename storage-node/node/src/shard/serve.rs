@@ -10,8 +10,10 @@ use wire::calls::{
 };
 use wire::{CallKind, Peer, Service};
 
-use super::envelope::{self, AnswerHeader, Header, RaftFault, UpkeepMessage};
+use super::envelope::{self, AnswerHeader, AppendMessage, Header, RaftFault, Trailer, UpkeepMessage};
+use super::group::ShardGroup;
 use super::shards::{Running, Shards};
+use super::types::LogId;
 
 /// Answers all kinds of calls but [`CallKind::NodeStatus`] and [`CallKind::Admin`], which are unknown here.
 #[async_trait]
@@ -87,12 +89,12 @@ impl Running {
             return self.answer(&Err::<(), _>(RaftFault::NoSuchShard));
         };
         match kind {
-            CallKind::RaftAppend => match self.checked(&header, rest, true).await {
+            CallKind::RaftAppend => match self.checked_append(&header, rest, &group).await {
                 Ok(message) => self.answer(&group.on_append(message).await),
                 Err(fault) => self.answer(&Err::<(), _>(fault)),
             },
             CallKind::RaftVote => match self.checked(&header, rest, false).await {
-                Ok(message) => self.answer(&group.on_vote(message).await),
+                Ok((message, _)) => self.answer(&group.on_vote(message).await),
                 Err(fault) => self.answer(&Err::<(), _>(fault)),
             },
             CallKind::RaftUpkeep => match self.checked_upkeep(&header, rest).await {
@@ -100,27 +102,41 @@ impl Running {
                 Err(fault) => self.answer(&Err::<(), _>(fault)),
             },
             _ => match self.checked(&header, rest, true).await {
-                Ok(message) => self.answer(&group.on_snapshot(message).await),
+                Ok((message, _)) => self.answer(&group.on_snapshot(message).await),
                 Err(fault) => self.answer(&Err::<(), _>(fault)),
             },
         }
     }
 
-    /// Reads a message, unless it is of another lineage.
+    /// Reads a message and registers the stores that it names, unless it is of another lineage.
     async fn checked<T: DeserializeOwned>(
         &self,
         header: &Header,
         rest: &[u8],
         brings_entries: bool,
-    ) -> Result<T, RaftFault> {
-        let (message, lineage) = message(rest)?;
+    ) -> Result<(T, Option<LogId>), RaftFault> {
+        let (message, Trailer { lineage, introduction }) = message(rest)?;
         self.node.check_lineage(header.from, lineage, brings_entries).await?;
+        let registered = self.node.register(introduction.stores).await;
+        registered.map_err(|e| RaftFault::Stopped(e.to_string()))?;
+        Ok((message, introduction.listed_at))
+    }
+
+    async fn checked_append(
+        &self,
+        header: &Header,
+        rest: &[u8],
+        group: &ShardGroup,
+    ) -> Result<AppendMessage, RaftFault> {
+        let (message, listed_at) = self.checked::<AppendMessage>(header, rest, true).await?;
+        let noted = group.note_outdated_members(&message.request.entries, listed_at).await;
+        noted.map_err(|e| RaftFault::Stopped(e.to_string()))?;
         Ok(message)
     }
 
     /// Any store may ask questions, because an empty one learns the lineage only from the response.
     async fn checked_upkeep(&self, header: &Header, rest: &[u8]) -> Result<UpkeepMessage, RaftFault> {
-        let (message, lineage) = message::<UpkeepMessage>(rest)?;
+        let (message, Trailer { lineage, .. }) = message::<UpkeepMessage>(rest)?;
         let checked = self.node.check_lineage(header.from, lineage, false).await;
         if matches!(message, UpkeepMessage::GiveUp { .. } | UpkeepMessage::SendRows) {
             checked?;
@@ -130,11 +146,15 @@ impl Running {
 
     fn answer<T: Serialize>(&self, outcome: &Result<T, RaftFault>) -> Bytes {
         let header = self.node.answer_header();
-        envelope::encode_with(&header, outcome, header.lineage)
+        let trailer = Trailer {
+            lineage: header.lineage,
+            ..Trailer::default()
+        };
+        envelope::encode_with(&header, outcome, &trailer)
     }
 }
 
-fn message<T: DeserializeOwned>(rest: &[u8]) -> Result<(T, Option<u128>), RaftFault> {
+fn message<T: DeserializeOwned>(rest: &[u8]) -> Result<(T, Trailer), RaftFault> {
     envelope::decode_message(rest).map_err(|e| RaftFault::Malformed(e.to_string()))
 }
 

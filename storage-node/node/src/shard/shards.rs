@@ -509,7 +509,7 @@ impl Running {
             groups.insert(Arc::new(ShardGroup::open(Arc::clone(&node), shard, feed).await?));
         }
         for group in groups.iter() {
-            group.allow_elections(node.quarantined().is_none());
+            group.allow_elections(node.quarantined().is_none() && node.departures.of(group.shard).is_none());
         }
         let stop = CancellationToken::new();
         // One that is examined takes no part that could be looked after.

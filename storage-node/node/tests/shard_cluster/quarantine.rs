@@ -110,6 +110,35 @@ async fn dur_5_an_emptied_folder_is_quarantined_by_its_peers() {
     is_quarantined(&mut cluster, victim).await;
 }
 
+/// With the empty store's vote, the new member would lead without the last write.
+#[tokio::test(flavor = "multi_thread")]
+async fn dur_5_an_emptied_folder_is_quarantined_by_a_member_that_has_never_met_it() {
+    let (mut cluster, _) = written_to().await;
+    let (leader, late) = (cluster.leader(SYSTEM).await, NodeId(4));
+    let victim = cluster.running().into_iter().find(|node| *node != leader).unwrap();
+    cluster.open(late).await;
+    cluster.node(leader).add_learner(SYSTEM, late).await.unwrap();
+    let voters = [leader, victim, late].into();
+    cluster.node(leader).change_voters(SYSTEM, &voters).await.unwrap();
+    cluster
+        .applied(late, SYSTEM, cluster.applied_index(leader, SYSTEM).unwrap())
+        .await;
+    cluster.stop(late).await;
+    cluster.put("key-0", "acknowledged").await;
+    cluster.stop(leader).await;
+    cluster.stop(victim).await;
+    cluster.crash_image(victim);
+    std::fs::remove_dir_all(cluster.dir(victim)).unwrap();
+
+    let (empty, late) = (cluster.open(victim).await, cluster.open(late).await);
+    let leads = || late.status().shards[0].decides();
+    let has_ended = || (leads() || empty.status().quarantine.is_some()).then_some(());
+    cluster.until("the election has ended", has_ended).await;
+    assert!(!leads(), "the empty store's vote was counted");
+    cluster.open(leader).await;
+    assert_eq!(cluster.get("key-0").await.as_deref(), Some("acknowledged"));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn dur_5_an_operator_may_accept_the_damage() {
     let (mut cluster, victim) = written_to().await;

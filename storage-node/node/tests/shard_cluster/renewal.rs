@@ -173,19 +173,19 @@ async fn dur_5_a_node_joins_again_where_another_has_left_and_elects_nobody_by_an
     let shards = cluster.open(lost).await;
     start_over(&cluster, &shards, lost).await;
     let term = |shards: &Shards| shards.status().shards[0].term;
+    // Even before the first upkeep after a restart.
     let before = term(&cluster.node(left));
-    // After a restart, and without upkeep, nothing but its silence keeps the one that left from being elected.
     cluster.stop(left).await;
     cluster.adjust(|options| options.upkeep.interval = PATIENCE * 10);
     let behind = cluster.open(left).await;
     for node in [leader, NodeId(4)] {
         cluster.net.isolate(node);
     }
-    let lost_one = || {
-        assert_ne!(behind.leader(SYSTEM), Some(left), "DUR-5: an empty store has voted");
-        (term(&behind) > before + 1).then_some(())
-    };
-    cluster.until("it has stood for election, and lost", lost_one).await;
+    let members_term = || term(&cluster.node(leader)).max(term(&cluster.node(NodeId(4))));
+    let awaited = members_term() + 3;
+    let has_timed_out = || (members_term() >= awaited).then_some(());
+    cluster.until("a member has started elections", has_timed_out).await;
+    assert_eq!(term(&behind), before, "it has started an election by its old list");
     cluster.net.heal();
     assert_eq!(cluster.get("key-0").await.as_deref(), Some("after"));
 }
@@ -203,6 +203,22 @@ async fn dur_5_a_leader_drops_a_learner_whose_store_was_replaced() {
             let leader = cluster.node(cluster.leader(SYSTEM).await);
             leader.welcome(learner, 1, &BTreeSet::new()).await.ok()?;
             assert_eq!(leader.status().shards[0].learners, []);
+            Some(())
+        })
+        .await;
+}
+
+/// A founder of an added shard can be replaced before the others have sent it an entry.
+#[tokio::test(flavor = "multi_thread")]
+async fn dur_5_a_leader_drops_a_voter_whose_store_was_replaced() {
+    let cluster = written_to().await;
+    let replaced = NodeId(3);
+    cluster.stop(replaced).await;
+    cluster
+        .until_async("the leader registers the new store", || async {
+            let leader = cluster.node(cluster.leader(SYSTEM).await);
+            leader.welcome(replaced, 1, &BTreeSet::new()).await.ok()?;
+            assert_eq!(leader.voters(SYSTEM), [NodeId(1), NodeId(2)].into());
             Some(())
         })
         .await;
