@@ -4,10 +4,11 @@
 //! net/internal-ports    { "ADDRESS:PORT": renewed_ms }, in the ledger's format 1
 //! ```
 //! It is one record, because every plan needs all of it. A process removes expired entries only when it writes its own.
+//! `0.0.0.0:PORT` closes that port at every address. A process writes it if its addresses do not fit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::read_to_string;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +20,8 @@ use crate::service::Networking;
 use crate::shared;
 
 const RECORD: &[u8] = b"net/internal-ports";
-const PORTS_MAX: usize = 2048;
+/// For entries with an address, and again for those without.
+pub(crate) const PORTS_MAX: usize = 2048;
 pub(crate) const RENEW_MS: u64 = 3_600_000;
 pub(crate) const EXPIRE_MS: u64 = 24 * RENEW_MS;
 /// How often a process checks its entries, which restored metadata may lack.
@@ -62,15 +64,23 @@ impl Networking {
         let mut all = stored.map(|stored| stored.row).unwrap_or_default();
         let now_ms = self.ledger.reached_ms().await?;
         let is_fresh = |port: &SocketAddr| all.get(port).is_some_and(|at| at.abs_diff(now_ms) < RENEW_MS);
-        if own.iter().all(is_fresh) {
+        if own.iter().all(|port| is_fresh(&entry(&all, port))) {
             return Ok(Some(()));
         }
         all.retain(|_, at| now_ms.saturating_sub(*at) < EXPIRE_MS);
-        all.extend(own.iter().map(|port| (*port, now_ms)));
-        if all.len() > PORTS_MAX {
-            tracing::warn!("the cluster has too many internal ports to close to VMs; listen on single addresses");
+        let mut renewed = own.clone();
+        if is_crowded(&all, &renewed) {
+            tracing::warn!(
+                "the cluster has too many internal ports, so hosts close this process's to VMs at every address; \
+                 listen on single addresses"
+            );
+            renewed = own.iter().map(|port| entry(&all, port)).collect();
+        }
+        if is_crowded(&all, &renewed) {
+            tracing::warn!("the cluster uses too many port numbers to close them to VMs; use the same on each node");
             return Ok(Some(()));
         }
+        all.extend(renewed.into_iter().map(|port| (port, now_ms)));
         let mut changes = Changes::default();
         changes.put(RECORD.to_vec(), unchanged, &all);
         Ok(ledger::won(self.ledger.commit(changes).await)?.then_some(()))
@@ -81,6 +91,22 @@ impl Networking {
         let stored = self.ledger.get::<Renewals>(RECORD).await?;
         Ok(stored.into_iter().flat_map(|stored| stored.row.into_keys()).collect())
     }
+}
+
+/// The port's own entry if it has one, or else the one for every address.
+fn entry(all: &Renewals, port: &SocketAddr) -> SocketAddr {
+    if all.contains_key(port) {
+        *port
+    } else {
+        SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), port.port())
+    }
+}
+
+fn is_crowded(all: &Renewals, added: &BTreeSet<SocketAddr>) -> bool {
+    let ports = added.iter().chain(all.keys().filter(|port| !added.contains(port)));
+    let (without_address, with_address): (Vec<_>, Vec<&SocketAddr>) =
+        ports.partition(|port| port.ip().is_unspecified());
+    without_address.len().max(with_address.len()) > PORTS_MAX
 }
 
 /// Where a router could reach these listeners of this computer.

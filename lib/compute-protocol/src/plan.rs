@@ -111,7 +111,7 @@ pub struct Plan {
     /// Set while a balancer, gateway or shared address has left this host, until the host confirms its removal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handover: Option<Uuid>,
-    /// The TCP ports of the cluster's own processes that are closed to VMs.
+    /// The TCP ports of the cluster's own processes that are closed to VMs. `0.0.0.0` stands for every IPv4 and IPv6 address.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub internal_ports: Vec<SocketAddr>,
     /// VMs must not reach these ports with an address that the ports trust.

@@ -97,6 +97,7 @@ fn internal_ports<A: Family>(settings: &Settings, local: &LocalNetwork, plan: &P
     let processes = plan
         .internal_ports
         .iter()
+        .filter(|port| !port.ip().is_unspecified())
         .filter_map(|port| A::of(port.ip()).map(Prefix::single));
     let allowed = settings.internal_port_clients.iter().filter_map(|cidr| cidr.convert());
     let sets = nft::ports::<A>(&format!("internal_{family}"), &closed)
@@ -104,6 +105,7 @@ fn internal_ports<A: Family>(settings: &Settings, local: &LocalNetwork, plan: &P
     format!(
         "{sets}chain close_internal_{family} {{
             {family} saddr != @internal_clients_{family} {family} daddr . tcp dport @internal_{family} drop
+            {family} saddr != @internal_clients_{family} tcp dport @internal_{family}_everywhere drop
         }}\n"
     )
 }

@@ -44,11 +44,17 @@ pub(crate) fn prefixes<A: Family>(name: &str, cidrs: impl IntoIterator<Item = Pr
     set(name, &format!("{}; flags interval", A::TYPE), cidrs)
 }
 
-/// Declares a set of those addresses with ports that are of one family.
+/// Declares a set of those addresses with ports that are of one family, and `NAME_everywhere` of the ports without an address.
 pub(crate) fn ports<A: Family>(name: &str, all: &[SocketAddr]) -> String {
-    let own = all.iter().filter(|one| A::of(one.ip()).is_some());
+    let (everywhere, addressed): (Vec<&SocketAddr>, Vec<_>) = all.iter().partition(|one| one.ip().is_unspecified());
+    let own = addressed.into_iter().filter(|one| A::of(one.ip()).is_some());
     let elements = own.map(|one| format!("{} . {}", one.ip(), one.port()));
     set(name, &format!("{} . inet_service", A::TYPE), elements)
+        + &set(
+            &format!("{name}_everywhere"),
+            "inet_service",
+            everywhere.into_iter().map(SocketAddr::port),
+        )
 }
 
 pub(crate) fn list(elements: impl IntoIterator<Item = impl Display>) -> String {

@@ -410,6 +410,7 @@ fn rules(settings: &Settings, local: &LocalRouter) -> Table {
             {DHCP_REPLY} drop
             ct direction original ip daddr @blocked drop
             ip daddr . tcp dport @internal drop
+            tcp dport @internal_everywhere drop
         }}
         "#
     );

@@ -170,6 +170,28 @@ async fn plans_name_the_internal_ports_of_processes_that_come_and_go() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn sec_1_internal_ports_beyond_the_limit_are_closed_at_every_address() {
+    let cluster = Cluster::default();
+    let client = Client::new(&cluster, 11);
+    let ids = client.topology().await;
+    let mut host = Host::new(&client, 1, PROJECT, Nic::Port(ids["$port"].parse().unwrap())).await;
+    let ports = (1..).take(crate::internal_ports::PORTS_MAX);
+    let many = Vec::from_iter(ports.map(|port| SocketAddr::from(([198, 51, 100, 1], port))));
+    client.service.close_ports(&many).await.unwrap();
+    host.poll(&client).await;
+    assert_eq!(host.plan.internal_ports, many);
+
+    let one_more = [SocketAddr::from(([198, 51, 100, 2], 7081))];
+    client.service.close_ports(&one_more).await.unwrap();
+    host.poll(&client).await;
+    assert_eq!(host.plan.internal_ports[0], SocketAddr::from(([0; 4], 7081)));
+    assert_eq!(host.plan.internal_ports[1..], many);
+    let writes = cluster.metadata.commands().len();
+    client.service.close_ports(&one_more).await.unwrap();
+    assert_eq!(cluster.metadata.commands().len(), writes);
+}
+
+#[tokio::test(start_paused = true)]
 async fn sec_1_hosts_learn_whom_a_process_trusts_and_it_learns_which_hosts_those_are() {
     let client = Client::fresh();
     let service = &client.service;

@@ -78,6 +78,7 @@ pub(crate) fn router_rules(settings: &Settings, local: &LocalRouter) -> Table {
             ct direction original ip6 daddr @blocked drop
             ip6 saddr @blocked drop
             ip6 daddr . tcp dport @internal drop
+            iifname "rt-*" tcp dport @internal_everywhere drop
             iifname "rt-*" update @senders {{ ip6 saddr }}
             iifname "rt-*" ip6 saddr @subnets accept
             drop

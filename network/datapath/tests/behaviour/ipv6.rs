@@ -101,6 +101,10 @@ fn guests_configure_themselves_and_are_routed_without_nat() {
     one.apply(&plan);
     c.cannot_connect(&OUTSIDE, "2001:db8:f::1", 7081);
     c.connect(&OUTSIDE, "2001:db8:f::1", 9000);
+    plan.internal_ports = vec!["0.0.0.0:7000".parse().unwrap()];
+    one.apply(&plan);
+    c.cannot_connect(&OUTSIDE, "2001:db8:f::1", 7000);
+    c.connect(&OUTSIDE, "2001:db8:f::1", 7081);
     one.set_lease(false);
     c.cannot_connect(&OUTSIDE, "2001:db8:f::1", 0);
 }

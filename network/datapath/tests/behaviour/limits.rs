@@ -204,6 +204,14 @@ fn the_clusters_internal_ports_are_closed_and_no_others() {
     host.place.connect(&OUTSIDE, FAR, 7081);
     // A tenant's subnet may overlap the cluster's.
     guests[1].connect(&guests[0], "203.0.113.50", 7081).carries(1);
+
+    plan.internal_ports = vec!["0.0.0.0:7081".parse().unwrap()];
+    host.apply(&plan);
+    for guest in &guests {
+        guest.cannot_connect(&OUTSIDE, "203.0.113.1", 7081);
+        guest.connect(&OUTSIDE, FAR, 9000).carries(1);
+    }
+    guests[1].connect(&guests[0], "203.0.113.50", 7081).carries(1);
 }
 
 #[test]
@@ -227,6 +235,11 @@ fn sec_1_the_internal_ports_are_closed_on_a_flat_network_too() {
     for allowed in [&prometheus, &node] {
         allowed.connect(&OUTSIDE, FAR, 7081).carries(1);
     }
+
+    plan.internal_ports = vec!["0.0.0.0:7081".parse().unwrap()];
+    host.restarted().apply(&plan);
+    tenant.cannot_connect(&OUTSIDE, "203.0.113.1", 7081);
+    prometheus.connect(&OUTSIDE, FAR, 7081).carries(1);
 }
 
 #[test]
