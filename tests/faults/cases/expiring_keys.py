@@ -3,7 +3,7 @@
 from kit.cluster import SEPARATE, Cluster
 from kit.load import Load
 from kit.locks import refused
-from kit.runner import Figures, OwnClusters
+from kit.runner import Figures, OwnClusters, Skipped
 
 from cases.upgrades import LOAD_SECONDS, restart
 from cases.versions import Release, with_each
@@ -11,7 +11,10 @@ from cases.versions import Release, with_each
 
 def downgrade(world: OwnClusters) -> Figures:
     """An earlier release refuses a key that has an expiry and creates none; after the next upgrade the key works again."""
-    return with_each(world, there_and_back)
+    figures = with_each(world, there_and_back)
+    if not figures:
+        raise Skipped("it needs release 0.1 or 0.2 (`cargo xtask faults --full` builds them, --previous names one)")
+    return figures
 
 
 def there_and_back(world: OwnClusters, release: Release) -> Figures:
