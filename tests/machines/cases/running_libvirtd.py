@@ -47,6 +47,8 @@ def daemon(program: str, socket: str) -> Iterator[subprocess.Popen[bytes]]:
     """A daemon as the system starts it, from when it listens."""
     quiet = subprocess.DEVNULL
     with subprocess.Popen([program], stdin=quiet, stdout=quiet, stderr=quiet) as process:
-        wait_for(Path("/run/libvirt", socket).exists, START_SECONDS_MAX, f"{program} to listen")
-        yield process
-        process.terminate()
+        try:
+            wait_for(Path("/run/libvirt", socket).exists, START_SECONDS_MAX, f"{program} to listen")
+            yield process
+        finally:
+            process.terminate()
