@@ -241,6 +241,7 @@ struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
+    /// False also for a voter that is known to lack committed entries: it may lack far more than a damaged store does.
     fn is_member(&self) -> bool {
         self.replica.behind.is_none() && self.replica.voters.iter().any(|set| set.contains(&self.node))
     }
