@@ -4,10 +4,11 @@
 //! net/internal-ports    { "ADDRESS:PORT": renewed_ms }, in the ledger's format 1
 //! ```
 //! It is one record, because every plan needs all of it. A process removes expired entries only when it writes its own.
-//! `0.0.0.0:PORT` closes that port at every address. A process writes it if its addresses do not fit.
+//! `0.0.0.0:PORT` closes that port at every address. A process writes it if its addresses do not fit, or it cannot list them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::read_to_string;
+use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +27,7 @@ pub(crate) const RENEW_MS: u64 = 3_600_000;
 pub(crate) const EXPIRE_MS: u64 = 24 * RENEW_MS;
 /// How often a process checks its entries, which restored metadata may lack.
 pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(10);
+pub(crate) const EVERY_ADDRESS: Ipv4Addr = Ipv4Addr::UNSPECIFIED;
 
 type Renewals = BTreeMap<SocketAddr, u64>;
 
@@ -46,7 +48,9 @@ impl Networking {
         if listeners.iter().all(|listener| listener.ip().is_loopback()) || !self.may_close_ports().await? {
             return Ok(());
         }
-        let own = routable(listeners).await;
+        let Some(own) = routable(listeners).await else {
+            return Ok(());
+        };
         ledger::retry(|| self.renew_ports(&own)).await
     }
 
@@ -98,8 +102,12 @@ fn entry(all: &Renewals, port: &SocketAddr) -> SocketAddr {
     if all.contains_key(port) {
         *port
     } else {
-        SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), port.port())
+        at_every_address(port)
     }
+}
+
+pub(crate) fn at_every_address(port: &SocketAddr) -> SocketAddr {
+    SocketAddr::new(EVERY_ADDRESS.into(), port.port())
 }
 
 fn is_crowded(all: &Renewals, added: &BTreeSet<SocketAddr>) -> bool {
@@ -109,14 +117,14 @@ fn is_crowded(all: &Renewals, added: &BTreeSet<SocketAddr>) -> bool {
     without_address.len().max(with_address.len()) > PORTS_MAX
 }
 
-/// Where a router could reach these listeners of this computer.
-pub(crate) async fn routable(listeners: &[SocketAddr]) -> BTreeSet<SocketAddr> {
+/// Where a router could reach these listeners of this computer. None if the caller should try again later.
+pub(crate) async fn routable(listeners: &[SocketAddr]) -> Option<BTreeSet<SocketAddr>> {
     let local = if listeners.iter().any(|listener| listener.ip().is_unspecified()) {
-        tokio::task::spawn_blocking(local_addresses).await.unwrap_or_default()
+        tokio::task::spawn_blocking(local_addresses).await.ok()??
     } else {
         Vec::new()
     };
-    reachable(listeners, &local)
+    Some(reachable(listeners, &local))
 }
 
 /// Where a router could reach the listeners of a computer with the addresses `local`.
@@ -138,12 +146,25 @@ fn reachable(listeners: &[SocketAddr], local: &[IpAddr]) -> BTreeSet<SocketAddr>
 }
 
 /// Blocks.
-fn local_addresses() -> Vec<IpAddr> {
-    let ipv4 = read_to_string("/proc/self/net/fib_trie").unwrap_or_else(|error| {
-        tracing::warn!(%error, "cannot list this computer's addresses, so VMs reach its internal ports");
-        String::new()
-    });
-    parse_addresses(&ipv4, &read_to_string("/proc/self/net/if_inet6").unwrap_or_default())
+fn local_addresses() -> Option<Vec<IpAddr>> {
+    addresses_in(
+        read_to_string("/proc/self/net/fib_trie"),
+        read_to_string("/proc/self/net/if_inet6"),
+    )
+}
+
+fn addresses_in(fib_trie: io::Result<String>, if_inet6: io::Result<String>) -> Option<Vec<IpAddr>> {
+    match (fib_trie, if_inet6) {
+        (Ok(ipv4), Ok(ipv6)) => Some(parse_addresses(&ipv4, &ipv6)),
+        // The kernel has no IPv6.
+        (Ok(ipv4), Err(error)) if error.kind() == ErrorKind::NotFound => Some(parse_addresses(&ipv4, "")),
+        (Err(error), _) | (_, Err(error)) => {
+            tracing::warn!(%error, "cannot list this computer's addresses; listen on single addresses");
+            // An entry stays for a day, so a temporary error must not write one.
+            matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied)
+                .then(|| vec![EVERY_ADDRESS.into()])
+        }
+    }
 }
 
 fn parse_addresses(fib_trie: &str, if_inet6: &str) -> Vec<IpAddr> {
@@ -178,5 +199,20 @@ mod tests {
             Vec::from_iter(reachable(&listeners, &local).iter().map(ToString::to_string)),
             ["192.0.2.1:1", "192.0.2.1:2", "192.0.2.9:3", "[2001:db8::1]:2"]
         );
+    }
+
+    #[test]
+    fn sec_1_a_wildcard_listener_is_closed_everywhere_if_the_addresses_cannot_be_listed() {
+        let listener = ["[::]:2".parse().unwrap()];
+        let closed = |ipv4, ipv6| {
+            let local = addresses_in(ipv4, ipv6).unwrap();
+            Vec::from_iter(reachable(&listener, &local).iter().map(ToString::to_string))
+        };
+        let ipv4 = || Ok("|-- 192.0.2.1\n /32 host LOCAL\n".to_owned());
+        let missing = || Err(ErrorKind::NotFound.into());
+        assert_eq!(closed(missing(), missing()), ["0.0.0.0:2"]);
+        assert_eq!(closed(ipv4(), Err(ErrorKind::PermissionDenied.into())), ["0.0.0.0:2"]);
+        assert_eq!(closed(ipv4(), missing()), ["192.0.2.1:2"]);
+        assert_eq!(addresses_in(Err(ErrorKind::OutOfMemory.into()), missing()), None);
     }
 }

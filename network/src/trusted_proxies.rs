@@ -5,9 +5,11 @@
 //! ```text
 //! net/trusted-proxies    in the ledger's format 1:
 //!     { "processes": { NAME: { "ports": ["ADDRESS:PORT"], "proxies": ["CIDR"], "renewed_ms": 1 } },
-//!       "hosts": { NAME: ["ADDRESS"] } }
+//!       "hosts": { NAME: ["ADDRESS"] }, "other_hosts_ms": 1 }
 //! ```
-//! VMs have their own IPv6 addresses, so only IPv4 is listed.
+//! VMs have their own IPv6 addresses, so only IPv4 is listed. Processes that do not fit share the name `*`, whose ports have the
+//! address `0.0.0.0`, which stands for every address. Hosts that do not fit renew `other_hosts_ms`; until that expires, processes
+//! take every address for a host's.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -22,12 +24,15 @@ use serde::{Deserialize, Serialize};
 use store::RecordCondition;
 use tokio::sync::watch;
 
-use crate::internal_ports::{CHECK_EVERY, EXPIRE_MS, RENEW_MS, routable};
+use crate::internal_ports::{CHECK_EVERY, EVERY_ADDRESS, EXPIRE_MS, PORTS_MAX, RENEW_MS, at_every_address, routable};
 use crate::service::Networking;
 
 const RECORD: &[u8] = b"net/trusted-proxies";
-/// Below the limit of a record.
-const RECORD_BYTES_MAX: usize = 240 << 10;
+const OTHERS: &str = "*";
+/// With the 43 KiB that [`OTHERS`] can take, this is below the limit of a record.
+const NAMED_BYTES_MAX: usize = 192 << 10;
+/// Beyond this many, the proxies of [`OTHERS`] are widened to /8 networks, of which there are 256.
+const OTHER_PROXIES_MAX: usize = 512;
 /// Requests can be waiting for the first read.
 const FIRST_READ_EVERY: Duration = Duration::from_millis(250);
 
@@ -48,6 +53,8 @@ pub struct TrustingProcess {
 pub(crate) struct Trusts {
     processes: BTreeMap<String, Renewed>,
     hosts: BTreeMap<String, Vec<Ipv4Addr>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    other_hosts_ms: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,18 +80,90 @@ impl Trusts {
     fn remove_expired(&mut self, now_ms: u64) {
         self.processes
             .retain(|_, one| now_ms.saturating_sub(one.renewed_ms) < EXPIRE_MS);
+        self.other_hosts_ms
+            .take_if(|at| now_ms.saturating_sub(*at) >= EXPIRE_MS);
+    }
+
+    fn vm_hosts(self) -> BTreeSet<IpAddr> {
+        let others = self.other_hosts_ms.map(|_| EVERY_ADDRESS);
+        self.hosts
+            .into_values()
+            .flatten()
+            .chain(others)
+            .map(IpAddr::V4)
+            .collect()
     }
 
     fn renew(&mut self, name: &str, trust: &Trust, now_ms: u64) {
         self.remove_expired(now_ms);
-        let is_fresh = |one: &Renewed| one.trust == *trust && one.renewed_ms.abs_diff(now_ms) < RENEW_MS;
+        let is_fresh = |one: &Renewed, trust: &Trust| one.trust == *trust && one.renewed_ms.abs_diff(now_ms) < RENEW_MS;
         if trust.proxies.is_empty() {
             self.processes.remove(name);
-        } else if !self.processes.get(name).is_some_and(is_fresh) {
-            let (trust, renewed_ms) = (trust.clone(), now_ms);
-            self.processes.insert(name.to_owned(), Renewed { trust, renewed_ms });
+        } else if !self.processes.get(name).is_some_and(|one| is_fresh(one, trust)) {
+            let before = self.bytes();
+            self.put(name, trust.clone(), now_ms);
+            if self.bytes() > before.max(NAMED_BYTES_MAX) {
+                self.processes.remove(name);
+                let others = self.processes.get(OTHERS);
+                let merged = merge(others.map(|others| &others.trust), trust);
+                if !others.is_some_and(|others| is_fresh(others, &merged)) {
+                    self.put(OTHERS, merged, now_ms);
+                }
+            }
         }
     }
+
+    fn put(&mut self, name: &str, trust: Trust, renewed_ms: u64) {
+        self.processes.insert(name.to_owned(), Renewed { trust, renewed_ms });
+    }
+
+    fn set_host(&mut self, name: &str, addresses: &[Ipv4Addr], now_ms: u64) {
+        if addresses.is_empty() {
+            self.hosts.remove(name);
+        } else if self.hosts.get(name).is_none_or(|known| known != addresses) {
+            let before = self.bytes();
+            self.hosts.insert(name.to_owned(), addresses.to_vec());
+            if self.bytes() > before.max(NAMED_BYTES_MAX) {
+                self.hosts.remove(name);
+                let fresh = self.other_hosts_ms.filter(|at| at.abs_diff(now_ms) < RENEW_MS);
+                self.other_hosts_ms = fresh.or(Some(now_ms));
+            }
+        }
+    }
+
+    fn bytes(&self) -> usize {
+        ledger::encode(self).len()
+    }
+}
+
+/// Adds a process to the entry [`OTHERS`].
+fn merge(others: Option<&Trust>, added: &Trust) -> Trust {
+    let both = || others.into_iter().chain([added]);
+    let mut ports = BTreeSet::new();
+    for port in both().flat_map(|trust| &trust.ports).map(at_every_address) {
+        if ports.len() == PORTS_MAX && !ports.contains(&port) {
+            tracing::warn!("the cluster uses too many port numbers to close them to VMs; use the same on each node");
+            break;
+        }
+        ports.insert(port);
+    }
+    let mut proxies = outermost(both().flat_map(|trust| &trust.proxies).copied());
+    if proxies.len() > OTHER_PROXIES_MAX {
+        let widen = |cidr: &Cidr| Cidr::around(cidr.network(), cidr.prefix().min(8));
+        proxies = outermost(proxies.iter().filter_map(widen));
+    }
+    Trust {
+        ports: Vec::from_iter(ports),
+        proxies,
+    }
+}
+
+/// Sorted, and without the networks that lie within others.
+fn outermost(networks: impl Iterator<Item = Cidr>) -> Vec<Cidr> {
+    let mut networks = Vec::from_iter(networks);
+    networks.sort();
+    networks.dedup_by(|later, earlier| earlier.overlaps(*later));
+    networks
 }
 
 impl Networking {
@@ -107,11 +186,10 @@ impl Networking {
     pub(crate) async fn announce_proxies(&self, process: &TrustingProcess) -> Result<(), LedgerError> {
         // Before anything is written, which a full disk can refuse.
         let hosts = match self.ledger.exists().await? {
-            true => self.trusts().await?.hosts,
-            false => BTreeMap::new(),
+            true => self.trusts().await?.vm_hosts(),
+            false => BTreeSet::new(),
         };
-        let addresses = hosts.into_values().flatten().map(IpAddr::V4);
-        process.vm_hosts.send_replace(Some(addresses.collect()));
+        process.vm_hosts.send_replace(Some(hosts));
         if !self.may_close_ports().await? {
             return Ok(());
         }
@@ -119,7 +197,9 @@ impl Networking {
             IpAddr::V4(address) if !address.is_loopback() => Cidr::around(*address, *prefix),
             _ => None,
         };
-        let ports = routable(&process.listeners).await;
+        let Some(ports) = routable(&process.listeners).await else {
+            return Ok(());
+        };
         let trust = Trust {
             proxies: Vec::from_iter(BTreeSet::from_iter(process.proxies.iter().filter_map(ipv4))),
             ports: ports.into_iter().filter(SocketAddr::is_ipv4).collect(),
@@ -131,18 +211,15 @@ impl Networking {
     /// Replaces a host's trusted addresses.
     pub(crate) async fn note_trusted_host(&self, host: &str, addresses: &[Ipv4Addr]) -> Result<(), LedgerError> {
         let addresses = &addresses[..addresses.len().min(TRUSTED_ADDRESSES_MAX)];
-        let change = |all: &mut Trusts| match addresses.is_empty() {
-            true => drop(all.hosts.remove(host)),
-            false => drop(all.hosts.insert(host.to_owned(), addresses.to_vec())),
-        };
-        self.change_trusts(change).await
+        let now_ms = self.ledger.now_ms();
+        self.change_trusts(|all| all.set_host(host, addresses, now_ms)).await
     }
 
     /// The hosts with an address that some process trusts as a proxy, each with one such address.
     pub async fn trusted_hosts(&self) -> Result<Vec<(String, Ipv4Addr)>, LedgerError> {
         let mut all = self.trusts().await?;
         all.remove_expired(self.ledger.now_ms());
-        let Trusts { processes, hosts } = all;
+        let Trusts { processes, hosts, .. } = all;
         let proxies = BTreeSet::from_iter(processes.values().flat_map(|one| &one.trust.proxies));
         let is_trusted = |address: &Ipv4Addr| proxies.iter().any(|proxies| proxies.contains(*address));
         let trusted = |(host, addresses): (String, Vec<_>)| Some((host, addresses.into_iter().find(is_trusted)?));
@@ -165,9 +242,11 @@ impl Networking {
             if after == before {
                 return Ok(Some(()));
             }
-            if ledger::encode(&after).len() > RECORD_BYTES_MAX {
-                tracing::warn!("too many client ports and trusted VM hosts; narrow `trusted_proxies`, or listen on single addresses");
-                return Ok(Some(()));
+            if after.processes.contains_key(OTHERS) || after.other_hosts_ms.is_some() {
+                tracing::warn!(
+                    "the cluster has too many client ports and trusted VM hosts to record each, so it restricts VMs and proxies \
+                     more than needed; narrow `trusted_proxies`, or listen on single addresses"
+                );
             }
             let mut changes = Changes::default();
             changes.put(RECORD.to_vec(), unchanged, &after);

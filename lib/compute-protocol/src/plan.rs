@@ -122,7 +122,7 @@ pub struct Plan {
 /// Client ports of the cluster that believe forwarding headers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trust {
-    /// TCP ports.
+    /// TCP ports. `0.0.0.0` stands for every address.
     pub ports: Vec<SocketAddr>,
     /// Whose headers they believe.
     pub proxies: Vec<Cidr>,

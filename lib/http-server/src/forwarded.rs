@@ -6,7 +6,7 @@
 //! because its VMs leave with it.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use http::header::FORWARDED;
@@ -22,7 +22,7 @@ const HOPS_MAX: usize = 16;
 /// How long a request waits for the [`VmHosts`].
 const UNKNOWN_MAX: Duration = Duration::from_secs(10);
 
-/// The trusted addresses that VMs leave with; None until the process has read them.
+/// The trusted addresses that VMs leave with; None until the process has read them. `0.0.0.0` stands for every address.
 pub type VmHosts = Option<BTreeSet<IpAddr>>;
 
 /// The reverse proxies in front of a server; none by default.
@@ -144,8 +144,8 @@ impl TrustedProxies {
     /// The hop nearest to the client that a trusted proxy vouches for. An unreadable one ends the search.
     fn origin(&self, hops: impl Iterator<Item = Forwarded>, vm_hosts: Option<&BTreeSet<IpAddr>>) -> Forwarded {
         let may_run_vms = |address: IpAddr| match vm_hosts {
-            Some(known) => known.contains(&address),
-            None => !address.is_loopback(),
+            Some(known) if !known.contains(&Ipv4Addr::UNSPECIFIED.into()) => known.contains(&address),
+            _ => !address.is_loopback(),
         };
         let mut found = Forwarded::default();
         for hop in hops.take(HOPS_MAX) {

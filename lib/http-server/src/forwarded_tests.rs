@@ -27,6 +27,7 @@ async fn sec_1_no_hop_before_a_trusted_address_is_believed_until_the_vm_hosts_ar
     for (list, learned, wanted, times_out) in [
         ("127.0.0.1, 10.0.0.77", Some([host].into()), "10.0.0.77", false),
         ("192.0.2.7, 10.0.0.9", Some([host].into()), "192.0.2.7", false),
+        ("192.0.2.7, 10.0.0.9", Some([[0; 4].into()].into()), "10.0.0.9", false),
         ("127.0.0.1, 10.0.0.77", None, "10.0.0.77", true),
         ("198.51.100.1, 192.0.2.7", None, "192.0.2.7", false),
     ] {

@@ -13,8 +13,9 @@ pub(crate) fn guard(trusts: &[Trust]) -> String {
     for (number, trust) in trusts.iter().enumerate() {
         sets += &nft::prefixes(&format!("proxies_{number}"), trust.proxies.iter().copied());
         sets += &nft::ports::<Ipv4Addr>(&format!("trusting_{number}"), &trust.ports);
-        rules +=
-            &format!("iifname \"halo-*\" ip saddr @proxies_{number} ip daddr . tcp dport @trusting_{number} drop\n");
+        let posing = format!("iifname \"halo-*\" ip saddr @proxies_{number}");
+        rules += &format!("{posing} ip daddr . tcp dport @trusting_{number} drop\n");
+        rules += &format!("{posing} tcp dport @trusting_{number}_everywhere drop\n");
     }
     if trusts.is_empty() {
         return sets;

@@ -232,6 +232,56 @@ async fn sec_1_hosts_learn_whom_a_process_trusts_and_it_learns_which_hosts_those
 }
 
 #[tokio::test(start_paused = true)]
+async fn sec_1_processes_and_hosts_beyond_the_limit_of_trusted_proxies_are_covered_too() {
+    let cluster = Cluster::default();
+    let client = Client::new(&cluster, 11);
+    let (service, ids) = (&client.service, client.topology().await);
+    let mut host = Host::new(&client, 1, PROJECT, Nic::Port(ids["$port"].parse().unwrap())).await;
+    let process = |node: u8, proxies: u16| crate::TrustingProcess {
+        name: format!("node {node}"),
+        listeners: vec![SocketAddr::from(([198, 51, 100, node], 9000 + u16::from(node)))],
+        proxies: (0..u32::from(proxies))
+            .map(|number| (Ipv4Addr::from_bits((u32::from(node) << 24) + number).into(), 32))
+            .collect(),
+        vm_hosts: tokio::sync::watch::Sender::default(),
+    };
+    let processes = [process(10, 1), process(11, 20_000), process(12, 20_000)];
+    for process in &processes {
+        service.announce_proxies(process).await.unwrap();
+    }
+    host.poll(&client).await;
+    let wanted = serde_json::json!([
+        {"ports": ["198.51.100.10:9010"], "proxies": ["10.0.0.0/32"]},
+        {"ports": ["0.0.0.0:9011", "0.0.0.0:9012"], "proxies": ["11.0.0.0/8", "12.0.0.0/8"]},
+    ]);
+    assert_eq!(serde_json::json!(host.plan.trusts), wanted);
+    let writes = cluster.metadata.commands().len();
+    service.announce_proxies(&processes[1]).await.unwrap();
+    assert_eq!(cluster.metadata.commands().len(), writes);
+
+    let names = ["a", "b"].map(|letter| letter.repeat(100 << 10));
+    let (address, every_address) = (Ipv4Addr::new(10, 0, 0, 0), Ipv4Addr::UNSPECIFIED);
+    let vm_hosts = async || {
+        service.announce_proxies(&processes[0]).await.unwrap();
+        Vec::from_iter(processes[0].vm_hosts.borrow().clone().unwrap())
+    };
+    for name in &names {
+        service.note_trusted_host(name, &[address]).await.unwrap();
+    }
+    assert_eq!(vm_hosts().await, [every_address, address]);
+    service.note_trusted_host(&names[0], &[]).await.unwrap();
+    assert_eq!(
+        vm_hosts().await,
+        [every_address],
+        "the second host has not reported again"
+    );
+    service.note_trusted_host(&names[1], &[address]).await.unwrap();
+    cluster.clock.advance_ms(2 * crate::internal_ports::EXPIRE_MS);
+    service.announce_proxies(&processes[0]).await.unwrap();
+    assert_eq!(vm_hosts().await, [address]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_its_own_host_makes_a_port_or_floating_ip_active() {
     let client = Client::fresh();
     let mut ids = client.topology().await;

@@ -250,22 +250,27 @@ fn sec_1_no_vm_reaches_a_client_port_with_the_address_of_a_trusted_proxy() {
     let (host, mut plan) = (Host::new(1), routed());
     host.place.sh("ip address add 192.0.2.101/24 dev eth0");
     let [with_floating_ip, masqueraded] = host.start(&plan);
-    let mut trust = |proxies: &str| {
+    let mut trust = |address: &str, proxies: &str| {
         plan.trusts = vec![compute_protocol::plan::Trust {
-            ports: vec![format!("{FAR}:9000").parse().unwrap()],
+            ports: vec![format!("{address}:9000").parse().unwrap()],
             proxies: vec![cidr(proxies)],
         }];
         host.apply(&plan);
         host.call(datapath::Datapath::status).trusted_addresses.unwrap()
     };
-    assert_eq!(trust("192.0.2.0/24"), [std::net::Ipv4Addr::new(192, 0, 2, 1)]);
+    assert_eq!(trust(FAR, "192.0.2.0/24"), [std::net::Ipv4Addr::new(192, 0, 2, 1)]);
     masqueraded.cannot_connect(&OUTSIDE, FAR, 9000);
     masqueraded.connect(&OUTSIDE, FAR, 443).carries(1);
     with_floating_ip.connect(&OUTSIDE, FAR, 9000).carries(1);
     host.place.connect(&OUTSIDE, FAR, 9000).carries(1);
 
-    assert!(trust("192.0.2.101/32").is_empty());
+    assert!(trust(FAR, "192.0.2.101/32").is_empty());
     masqueraded.connect(&OUTSIDE, FAR, 9000).carries(1);
+
+    trust("0.0.0.0", "192.0.2.0/24");
+    masqueraded.cannot_connect(&OUTSIDE, FAR, 9000);
+    masqueraded.connect(&OUTSIDE, FAR, 443).carries(1);
+    with_floating_ip.connect(&OUTSIDE, FAR, 9000).carries(1);
 }
 
 #[test]
