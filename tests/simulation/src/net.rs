@@ -3,7 +3,7 @@
 //! A call is one message to its target and one message back. No message arrives immediately: the simulation delivers it between
 //! two steps, so simulated computers interact only through this module.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +26,9 @@ use crate::trace::Trace;
 pub(crate) type MachineId = u64;
 /// The number of the first proxy.
 pub(crate) const PROXY: MachineId = 1000;
+/// A call whose request or response is lost fails after this time, unless its deadline comes first. TCP delivers a message or
+/// breaks the connection, and `wire`'s keepalive does that much sooner.
+const LOSS_NOTICED_MS: u64 = 60_000;
 
 /// What the network does to messages.
 #[derive(Clone, Copy, Debug)]
@@ -83,6 +86,8 @@ struct Inner {
     sent: u64,
     weather: Weather,
     under_way: BTreeMap<(u64, u64), Message>,
+    /// Lost messages, with the time at which they are dropped. That fails their calls.
+    lost: VecDeque<(u64, Arrive)>,
     endpoints: BTreeMap<MachineId, Endpoint>,
     /// One-way cuts.
     cuts: BTreeSet<(MachineId, MachineId)>,
@@ -106,6 +111,7 @@ impl Net {
             sent: 0,
             weather: Weather::FAIR,
             under_way: BTreeMap::new(),
+            lost: VecDeque::new(),
             endpoints: BTreeMap::new(),
             cuts: BTreeSet::new(),
         };
@@ -131,7 +137,8 @@ impl Net {
 
     pub(crate) fn drop_messages(&self) {
         let dropped = std::mem::take(&mut self.inner.lock().under_way);
-        drop(dropped);
+        let lost = std::mem::take(&mut self.inner.lock().lost);
+        drop((dropped, lost));
     }
 
     pub(crate) fn attach(&self, machine: MachineId, endpoint: Endpoint) {
@@ -165,8 +172,7 @@ impl Net {
             let Message { from, to, what, arrive } = message;
             if cut {
                 self.trace.event(&format!("cut   {from} -> {to} {what}"));
-                // The sender's deadline passes: a cut network says nothing.
-                std::mem::forget(arrive);
+                self.lose(arrive);
                 continue;
             }
             self.trace.event(&format!("net   {from} -> {to} {what}"));
@@ -176,6 +182,16 @@ impl Net {
         for ((_, number), message) in again {
             inner.under_way.insert((now_ms + 1, number), message);
         }
+        let due = inner.lost.partition_point(|(at, _)| *at <= now_ms);
+        let noticed = Vec::from_iter(inner.lost.drain(..due));
+        drop(inner);
+        drop(noticed);
+    }
+
+    fn lose(&self, arrive: Arrive) {
+        let mut inner = self.inner.lock();
+        let at = inner.now_ms + LOSS_NOTICED_MS;
+        inner.lost.push_back((at, arrive));
     }
 
     fn send(&self, from: MachineId, to: MachineId, what: String, bytes: usize, arrive: Arrive) {
@@ -191,8 +207,7 @@ impl Net {
         if self.rng.chance(weather.loss_permille) {
             drop(inner);
             self.trace.event(&format!("lost  {from} -> {to} {what}"));
-            std::mem::forget(arrive);
-            return;
+            return self.lose(arrive);
         }
         inner.under_way.insert(key, Message { from, to, what, arrive });
     }
