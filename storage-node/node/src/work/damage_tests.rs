@@ -3,15 +3,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use blobs::{Blob, BlobStore};
 use client::{ApplyOptions, DataPlane, MetadataPlane, Phase, PolicyKind, ReportedBy};
 use ids::{DeviceId, PolicyId};
 use metadata::APPLY_VERSION;
 use metadata::command::Command;
+use metadata::model::Stream;
 use metadata::query::{Found, Query};
 
 use super::test_bench::{Bench, DEADLINE, DEVICES, add_device, ring_builder, tell};
+use crate::WorkOptions;
 use crate::start_tests::until;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -135,9 +138,8 @@ async fn reb_1_copies_that_a_change_leaves_behind_go_only_after_all_primaries_we
     bench.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn heal_1_a_stray_fragment_stays_until_the_rotten_one_at_its_home_is_rebuilt() {
-    let bench = Bench::start().await;
+/// A chunk of a new 2+1 policy that is not stored yet: its stream, its fragments with their homes, and a device that is no home.
+async fn coded_chunk(bench: &Bench) -> (Stream, [(Blob, DeviceId); 3], DeviceId) {
     let kind = PolicyKind::ErasureCoded { data: 2, parity: 1 };
     let client = bench.client();
     let policy = client
@@ -161,29 +163,67 @@ async fn heal_1_a_stray_fragment_stays_until_the_rotten_one_at_its_home_is_rebui
     let live = client.rings(policy).unwrap();
     let (stream, whole, homes) = bench.blob_of(policy);
     let pieces = kind.code().unwrap().split(&whole.payload);
-    let pieces = (0_u8..).zip(pieces);
-    let fragments: Vec<Blob> = pieces
-        .map(|(number, bytes)| Blob::seal(whole.key.piece(number), whole.header, bytes))
-        .collect();
-    let home = |blob: &Blob| live.primaries(blob.key)[0];
-    for blob in &fragments {
-        bench.store(blob, &[home(blob)]).await;
-    }
+    let fragments = [0, 1, 2].map(|number| {
+        let (key, bytes) = (whole.key.piece(number), pieces[usize::from(number)].clone());
+        (Blob::seal(key, whole.header, bytes), live.primaries(key)[0])
+    });
     let mut others = (0..DEVICES - 1).map(DeviceId);
-    let stray = others.find(|device| !homes.contains(device)).unwrap();
-    bench.store(&fragments[0], &[stray]).await;
-    bench.rot(home(&fragments[0]), fragments[0].key);
+    (
+        stream,
+        fragments,
+        others.find(|device| !homes.contains(device)).unwrap(),
+    )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn heal_1_a_stray_fragment_stays_until_the_rotten_one_at_its_home_is_rebuilt() {
+    let bench = Bench::start().await;
+    let (stream, fragments, stray) = coded_chunk(&bench).await;
+    for (blob, home) in &fragments {
+        bench.store(blob, &[*home]).await;
+    }
+    let (first, home) = &fragments[0];
+    bench.store(first, &[stray]).await;
+    bench.rot(*home, first.key);
     // All are listed: nobody has noticed it yet.
-    let holders: Vec<DeviceId> = homes.iter().copied().chain([stray]).collect();
+    let holders: Vec<DeviceId> = fragments.iter().map(|(_, home)| *home).chain([stray]).collect();
     bench.commit(&stream, &holders, false).await;
     bench.queue_is_empty().await;
-    for blob in &fragments {
-        assert!(bench.holds(home(blob), blob.key).await);
+    for (blob, home) in &fragments {
+        assert!(bench.holds(*home, blob.key).await);
     }
-    until("the stray is gone", async || {
-        bench.is_gone(stray, fragments[0].key).await
+    until("the stray is gone", async || bench.is_gone(stray, first.key).await).await;
+    bench.end().await;
+}
+
+/// A report of damage names only the homes, so the queue forgets a handoff.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn heal_1_an_unlisted_fragment_is_found_when_another_cannot_be_read() {
+    let bench = Bench::start_with(WorkOptions {
+        idle_pause: Duration::from_millis(20),
+        ..WorkOptions::default()
     })
     .await;
+    let (stream, fragments, handoff) = coded_chunk(&bench).await;
+    // A comparison would move the fragment to its home. The second is ten minutes away.
+    let name = format!("repair of device {handoff}, policy {}", stream.policy.0);
+    until("the first comparison has ended", async || {
+        let lines = bench.node.status().work;
+        lines
+            .iter()
+            .any(|line| line.name == name && line.state.starts_with("compared"))
+    })
+    .await;
+    let [(away, _), (unreadable, damaged_home), (good, good_home)] = &fragments;
+    for (blob, device) in [(away, handoff), (unreadable, *damaged_home), (good, *good_home)] {
+        bench.store(blob, &[device]).await;
+    }
+    bench.disks[damaged_home].unreadable.lock().insert(unreadable.key);
+    bench.commit(&stream, &[*good_home], false).await;
+    bench.queue_is_empty().await;
+    for (blob, home) in &fragments {
+        assert!(bench.holds(*home, blob.key).await);
+    }
     bench.end().await;
 }
 

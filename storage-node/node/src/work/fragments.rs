@@ -195,8 +195,8 @@ impl WorkContext {
     /// A good fragment to write at its home; else how the repair of the chunk ends.
     async fn make_good(&self, live: &LiveRings, gather: &mut Gather<'_>, number: u8) -> Result<Blob, Repaired> {
         let mut found = gather.fragment(number).await;
-        if matches!(found, Err(Fetch::Bad(_))) {
-            // Before a chunk is called lost, everybody is asked.
+        if found.is_err() {
+            // The queue may have forgotten a handoff, and no chunk is called lost before all devices were asked.
             self.search_stripe(live, gather.chunk, &mut gather.stripe).await;
             found = gather.fragment(number).await;
         }
