@@ -175,6 +175,10 @@ impl NodeBackends {
         self.rows_mount.lock().disk += 1;
     }
 
+    pub(crate) fn has_lost_metadata(&self) -> bool {
+        self.rows_mount.lock().disk != Mount::FIRST.disk
+    }
+
     /// Puts a restored store on the empty metadata disk. Only while no process runs.
     pub(crate) fn put_metadata(&self, restored: RestoredStore) -> io::Result<()> {
         *self.rows.lock() = Arc::new(restored.rows);

@@ -6,9 +6,10 @@ use std::collections::BTreeSet;
 use client::{DataPlane, MetadataPlane};
 use ids::PolicyId;
 use metadata::command::RecordCondition;
-use node::key_shards;
+use node::key_shards::{self, Refusal};
 use node::metadata_copies::{self, CHOICES};
 use node::shard::VOTERS_MIN;
+use node::work::apply_version;
 
 use super::{Due, LOOK_MS, Outcome, SETTLE_MS, World};
 use crate::backends::Death;
@@ -80,12 +81,17 @@ impl World {
 
     /// Adds the remaining shards, and waits until they take buckets.
     fn add_shards(&mut self) -> Result<(), String> {
-        let added = self.on_proxy(self.with_slow_syncs(SETTLE_MS), |proxy| {
+        let has_lost_store = self.nodes.values().any(|node| node.backends.has_lost_metadata());
+        let added = self.on_proxy(self.with_slow_syncs(SETTLE_MS), move |proxy| {
             let Held { client, .. } = proxy.held();
             async move {
                 while client.layout().ready() < KEY_SHARDS_ADDED_UP_TO {
                     // Refused while earlier ones are being added.
-                    drop(key_shards::add(&client, KEY_SHARDS_ADDED_UP_TO, 0).await);
+                    let refusal = key_shards::add(&client, KEY_SHARDS_ADDED_UP_TO, 0).await.err();
+                    // A new cluster that loses its founder's store in the first seconds counts as upgraded.
+                    if has_lost_store && refusal == Some(Refusal::Upgrade) {
+                        drop(apply_version::finish(&client).await);
+                    }
                     tokio::time::sleep(std::time::Duration::from_secs(1)).await;
                 }
             }
