@@ -22,14 +22,15 @@ const FRESH: u64 = 20;
 /// store that it has not registered. In 93000342 a node whose disk was full at its first start is killed soon after its store opens.
 /// In 98001222 a replaced computer votes for a member that has never met its former store. In 100000042 the response to a
 /// call with a long deadline is lost. In 100000682 a new cluster loses its founder's store. In 100001327 a repair needs a fragment
-/// on a handoff that the queue has forgotten.
-const FOUND_BUGS: [u64; 6] = [
+/// on a handoff that the queue has forgotten. In 101001348 a node is lost, and the others restart, before its shard is bootstrapped.
+const FOUND_BUGS: [u64; 7] = [
     88_000_102,
     93_000_342,
     98_001_222,
     100_000_042,
     100_000_682,
     100_001_327,
+    101_001_348,
 ];
 /// `./dev test` runs the unoptimised build, and this many times fewer seeds.
 const FEWER: u64 = 10;

@@ -1,7 +1,7 @@
 //! Decides when to raise the apply version, which changes the outcomes of existing commands ([`metadata::APPLY_VERSION`]).
 //!
 //! ```text
-//! a new cluster       -> as soon as its initial voters have reported that they support the version
+//! a new cluster       -> as soon as all shards exist, and its initial voters have reported that they support the version
 //! an upgraded one     -> when every node has supported it for a day, or at [`finish`]; until then the previous release can be
 //!                        started again
 //!
@@ -113,9 +113,21 @@ async fn begin(context: &WorkContext) -> Result<(), String> {
         if !all_know(&context.shards.voters(shard), &nodes) {
             return Ok(());
         }
+        check_all_bootstrapped(context).await?;
         raise(&context.client, shard).await?;
         let ended = context.shards.end_founding(shard).await;
         ended.map_err(|fault| fault.to_string())?;
+    }
+    Ok(())
+}
+
+/// A store with the new version bootstraps no shard after a restart, so each must have committed an entry first.
+async fn check_all_bootstrapped(context: &WorkContext) -> Result<(), String> {
+    let own = context.shards.status().shards;
+    for shard in (0..=context.client.layout().ready()).map(ShardId) {
+        if !own.iter().any(|one| one.shard == shard && one.applied_index.is_some()) {
+            summary_of(&context.client, shard, SHARD_DEADLINE).await?;
+        }
     }
     Ok(())
 }
@@ -305,6 +317,28 @@ mod tests {
             .await;
         }
         until("nothing is left to do", async || shards.founded().is_empty()).await;
+        node.stop().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_new_cluster_keeps_the_first_version_until_every_shard_is_bootstrapped() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut config = alone(dir.path());
+        let founders = config.founders.take().unwrap();
+        let node = StorageNode::start(config, Arc::new(SystemClock), Arc::new(SystemRng));
+        let node = node.await.unwrap();
+        let system = node.shards().group(ShardId::SYSTEM).unwrap();
+        system.initialize(&founders).await.unwrap();
+        let is_raised = async || is_upgraded(node.client()).await == Ok(true);
+        until("it has waited for shard 1", async || {
+            let mut errors = node.status().work.into_iter().filter(|line| line.name == NAME);
+            errors.any(|line| line.last_error.is_some_and(|why| why.contains("shard 1"))) || is_raised().await
+        })
+        .await;
+        assert!(!is_raised().await);
+        node.shards().bootstrap(&founders).await.unwrap();
+        until("the version is raised", is_raised).await;
+        drop(system);
         node.stop().await;
     }
 
