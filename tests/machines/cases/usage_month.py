@@ -52,6 +52,11 @@ class Month:
         wait_for(is_metered, SECONDS_MAX, f"usage until {until}")
         self.cluster.connect()
 
+    def restart(self):
+        """For a minute after a jump, a process that read a shard's time too early may fail one write with 503. A restart prevents it."""
+        self.cluster.down()
+        self.cluster.up()
+
     def during(self, change):
         """The milliseconds of the cluster's clock between which a change was made."""
         before = time.time()
@@ -154,6 +159,8 @@ def live(cluster, month):
     traffic(cluster, project)
     cluster.kill(1)
     month.go_to(10)
+    month.restart()
+    cluster.kill(1)
 
     spans.append(with_agent(agent, month, resources.grow))
     traffic(cluster, project)
@@ -164,6 +171,7 @@ def live(cluster, month):
     month.move(20)
     cluster.up()
     month.go_to(20)
+    month.restart()
 
     spans.append(with_agent(agent, month, resources.delete))
     traffic(cluster, project)
