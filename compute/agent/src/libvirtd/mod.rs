@@ -16,7 +16,8 @@ use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 pub use supervisor::supervise;
@@ -145,11 +146,15 @@ impl Libvirtd {
 impl Own {
     fn ensure(&self) -> io::Result<()> {
         let begun = Instant::now();
-        let mut started = false;
+        let mut supervisor: Option<JoinHandle<_>> = None;
         while !answers(&self.socket()) {
-            if !started && holder(&self.lock())?.is_none() {
-                self.start()?;
-                started = true;
+            // Reading the lock while the supervisor takes it would make the supervisor exit.
+            if supervisor.as_ref().is_none_or(JoinHandle::is_finished) && holder(&self.lock())?.is_none() {
+                if supervisor.is_some() {
+                    let text = format!("libvirtd exited while starting; see {}", self.own_log().display());
+                    return Err(io::Error::other(text));
+                }
+                supervisor = Some(self.start()?);
             }
             if begun.elapsed() > START_MAX {
                 let text = format!("libvirtd does not respond; see {}", self.own_log().display());
@@ -160,7 +165,7 @@ impl Own {
         Ok(())
     }
 
-    fn start(&self) -> io::Result<()> {
+    fn start(&self) -> io::Result<JoinHandle<io::Result<ExitStatus>>> {
         tracing::info!("starting the agent's own libvirtd");
         fs::create_dir_all(self.place("log"))?;
         fs::create_dir_all(&self.runtime)?;
@@ -181,8 +186,7 @@ impl Own {
             .stderr(log);
         let mut child = command.spawn()?;
         // Collected when it ends, so that it is not left behind as a zombie.
-        std::thread::spawn(move || child.wait());
-        Ok(())
+        Ok(std::thread::spawn(move || child.wait()))
     }
 
     fn socket(&self) -> PathBuf {
@@ -214,6 +218,18 @@ fn answers(socket: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The supervisor is this test program here, which exits without starting a libvirtd.
+    #[test]
+    fn a_start_fails_as_soon_as_libvirtd_has_exited() {
+        let place = tempfile::tempdir().expect("a folder");
+        let own = Own {
+            data: place.path().join("data"),
+            runtime: place.path().join("run"),
+        };
+        let error = own.ensure().expect_err("no libvirtd starts");
+        assert!(error.to_string().contains("exited while starting"), "{error}");
+    }
 
     #[test]
     fn the_packages_unit_makes_no_own_libvirtd_but_keeps_one() {

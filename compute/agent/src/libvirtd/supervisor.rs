@@ -14,7 +14,7 @@ use clock::{Rng, SystemRng};
 use rustix::fs::Mode;
 use rustix::io::Errno;
 use rustix::mount::mount_bind;
-use rustix::process::{WaitOptions, getpid, set_child_subreaper, setsid, umask, wait};
+use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, set_child_subreaper, setsid, umask, wait};
 use uuid::Uuid;
 
 use super::{Own, qemu_user};
@@ -47,6 +47,7 @@ pub fn supervise(data: &Path, runtime: &Path) -> io::Result<()> {
     }
     make(&runtime.join("libvirt"))?;
     forget_ended(&runtime.join("libvirt/qemu"))?;
+    kill_probes(&own.place("lib").join("qemu"))?;
     qemu_user::configure(&own)?;
     // libvirt does not migrate between hosts with one UUID, which containers and cheap boards have.
     let settings = format!("{LIBVIRTD_CONF}host_uuid = \"{}\"\n", Uuid::from_u128(SystemRng.u128()));
@@ -98,6 +99,35 @@ fn process_in(note: &str) -> Option<u32> {
     number.split_once('\'')?.0.parse().ok()
 }
 
+/// libvirtd reads QEMU's capabilities from a QEMU that it starts in a folder `qmp-RANDOM`. If libvirtd dies meanwhile, that QEMU
+/// runs forever.
+fn kill_probes(folders: &Path) -> io::Result<()> {
+    for folder in there(fs::read_dir(folders))?.into_iter().flatten() {
+        let folder = folder?;
+        let name = folder.file_name().to_string_lossy().into_owned();
+        // The folder is removed first, so that a probe which is still starting fails. QEMU's user can put anything here.
+        if !name.starts_with("qmp-") || fs::remove_dir_all(folder.path()).is_err() {
+            continue;
+        }
+        let arguments = format!("\0-pidfile\0/var/lib/libvirt/qemu/{name}/qmp.pid\0");
+        for process in fs::read_dir("/proc")?.flatten() {
+            let command = fs::read(process.path().join("cmdline")).unwrap_or_default();
+            if String::from_utf8_lossy(&command).contains(&arguments)
+                && let Some(pid) = process
+                    .file_name()
+                    .to_string_lossy()
+                    .parse()
+                    .ok()
+                    .and_then(Pid::from_raw)
+            {
+                // It may have exited meanwhile.
+                let _ = kill_process(pid, Signal::KILL);
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Collects every process that ends: libvirtd, which frees the lock, and then its machines, which go on without it.
 fn collect(libvirtd: i32, lock: PidLock) -> io::Result<()> {
     let mut lock = Some(lock);
@@ -119,8 +149,39 @@ fn make(path: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use std::io::Read;
+    use std::process::{Child, Stdio};
 
     use super::*;
+
+    /// A process with these arguments that exits with 0 once its input is closed.
+    fn waiting(arguments: &[&str]) -> Child {
+        let mut child = Command::new("sh")
+            .args(["-c", "echo here; read line; true"])
+            .args(arguments)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("sh runs");
+        // The kernel shows the arguments only some time after the start.
+        let output = child.stdout.as_mut().expect("it is piped");
+        output.read_exact(&mut [0; 5]).expect("it says that it runs");
+        child
+    }
+
+    #[test]
+    fn only_the_probes_of_this_libvirtd_are_killed() {
+        let place = tempfile::tempdir().expect("a folder");
+        let [own, other] = ["own", "other"].map(|whose| format!("qmp-{whose}{}", std::process::id()));
+        let mut probes =
+            [&own, &other].map(|name| waiting(&["qemu", "-pidfile", &format!("/var/lib/libvirt/qemu/{name}/qmp.pid")]));
+        let folders = [own.as_str(), "domain-1"].map(|name| place.path().join(name));
+        folders.iter().try_for_each(fs::create_dir).expect("they are made");
+        fs::write(place.path().join("qmp-file"), "").expect("it is written");
+        kill_probes(place.path()).expect("it can be read");
+        assert_eq!(folders.map(|folder| folder.exists()), [false, true]);
+        let codes = probes.each_mut().map(|probe| probe.wait().expect("it ends").code());
+        assert_eq!(codes, [None, Some(0)]);
+    }
 
     #[test]
     fn only_machines_that_run_stay_noted() {
@@ -132,15 +193,7 @@ mod tests {
             fs::write(&path, text).expect("it is written");
             path
         };
-        // The second word after the command is its name. The kernel shows it only some time after the start.
-        let mut machine = Command::new("sh")
-            .args(["-c", "echo here; read line", "halo-c-1"])
-            .stdin(std::process::Stdio::piped())
-            .stdout(std::process::Stdio::piped())
-            .spawn()
-            .expect("sh runs");
-        let said = machine.stdout.as_mut().expect("it is piped");
-        said.read_exact(&mut [0; 5]).expect("it says that it runs");
+        let mut machine = waiting(&["halo-c-1"]);
         let runs = note("halo-c-1", machine.id());
         let somebody = note("halo-c-2", std::process::id());
         let nobody = note("halo-c-3", u32::MAX);
