@@ -4,6 +4,7 @@
 //! and more than a minute in a container without an init. So this process keeps running as long as any VM that started under it,
 //! even after libvirtd has exited.
 
+use std::collections::HashSet;
 use std::fs;
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -102,27 +103,28 @@ fn process_in(note: &str) -> Option<u32> {
 /// libvirtd reads QEMU's capabilities from a QEMU that it starts in a folder `qmp-RANDOM`. If libvirtd dies meanwhile, that QEMU
 /// runs forever.
 fn kill_probes(folders: &Path) -> io::Result<()> {
+    let mut pid_files = HashSet::new();
     for folder in there(fs::read_dir(folders))?.into_iter().flatten() {
         let folder = folder?;
         let name = folder.file_name().to_string_lossy().into_owned();
         // The folder is removed first, so that a probe which is still starting fails. QEMU's user can put anything here.
-        if !name.starts_with("qmp-") || fs::remove_dir_all(folder.path()).is_err() {
-            continue;
+        if name.starts_with("qmp-") && fs::remove_dir_all(folder.path()).is_ok() {
+            pid_files.insert(format!("/var/lib/libvirt/qemu/{name}/qmp.pid"));
         }
-        let arguments = format!("\0-pidfile\0/var/lib/libvirt/qemu/{name}/qmp.pid\0");
-        for process in fs::read_dir("/proc")?.flatten() {
-            let command = fs::read(process.path().join("cmdline")).unwrap_or_default();
-            if String::from_utf8_lossy(&command).contains(&arguments)
-                && let Some(pid) = process
-                    .file_name()
-                    .to_string_lossy()
-                    .parse()
-                    .ok()
-                    .and_then(Pid::from_raw)
-            {
-                // It may have exited meanwhile.
-                let _ = kill_process(pid, Signal::KILL);
-            }
+    }
+    if pid_files.is_empty() {
+        return Ok(());
+    }
+    for process in fs::read_dir("/proc")?.flatten() {
+        let command = fs::read(process.path().join("cmdline")).unwrap_or_default();
+        let command = String::from_utf8_lossy(&command);
+        let pid_file = command.split('\0').skip_while(|word| *word != "-pidfile").nth(1);
+        let pid = process.file_name().to_string_lossy().parse().ok();
+        if pid_file.is_some_and(|file| pid_files.contains(file))
+            && let Some(pid) = pid.and_then(Pid::from_raw)
+        {
+            // It may have exited meanwhile.
+            let _ = kill_process(pid, Signal::KILL);
         }
     }
     Ok(())
