@@ -251,7 +251,7 @@ async fn keep(libvirtd: Libvirtd) {
     loop {
         tokio::time::sleep(LIBVIRTD_LOOK_EVERY).await;
         let kept = libvirtd.clone();
-        match tokio::task::spawn_blocking(move || kept.ensure()).await {
+        match tokio::task::spawn_blocking(move || kept.restart_if_exited()).await {
             Ok(Ok(())) => {}
             failed => tracing::error!(?failed, "cannot restart libvirtd"),
         }

@@ -129,6 +129,14 @@ impl Libvirtd {
         }
     }
 
+    /// Like [`Self::ensure`], but does not connect to a running libvirtd, which logs an error for each unused connection.
+    ///
+    /// # Errors
+    /// When it does not start.
+    pub fn restart_if_exited(&self) -> io::Result<()> {
+        if self.runs()? { Ok(()) } else { self.ensure() }
+    }
+
     /// Ends it if it is an own one. Machines go on. Blocks until it has ended.
     ///
     /// # Errors
@@ -217,7 +225,10 @@ fn answers(socket: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::net::UnixListener;
+
     use super::*;
+    use crate::pid_lock::PidLock;
 
     /// The supervisor is this test program here, which exits without starting a libvirtd.
     #[test]
@@ -227,8 +238,24 @@ mod tests {
             data: place.path().join("data"),
             runtime: place.path().join("run"),
         };
-        let error = own.ensure().expect_err("no libvirtd starts");
+        let error = Libvirtd::Own(own).restart_if_exited().expect_err("no libvirtd starts");
         assert!(error.to_string().contains("exited while starting"), "{error}");
+    }
+
+    #[test]
+    fn checking_a_running_libvirtd_opens_no_connection() {
+        let place = tempfile::tempdir().expect("a folder");
+        let own = Own {
+            data: place.path().join("data"),
+            runtime: place.path().to_owned(),
+        };
+        fs::create_dir(place.path().join("libvirt")).expect("it is made");
+        let listener = UnixListener::bind(own.socket()).expect("it listens");
+        listener.set_nonblocking(true).expect("it is set");
+        let _lock = PidLock::take(&own.lock(), std::process::id()).expect("it is taken");
+        Libvirtd::Own(own).restart_if_exited().expect("it runs");
+        let error = listener.accept().expect_err("nothing has connected");
+        assert_eq!(error.kind(), io::ErrorKind::WouldBlock);
     }
 
     #[test]
