@@ -113,7 +113,7 @@ class Load:
         puts = [seconds for w in self.workers for seconds in w.put_seconds]
         return {
             "requests": done + failed,
-            "failed after retries": f"{failed} ({100 * failed / max(1, done + failed):.2f} %)",
+            "failed requests": f"{failed} ({100 * failed / max(1, done + failed):.2f} %)",
             "longest PUT": f"{max(puts, default=0):.2f} s",
             "longest GET": f"{max((s for w in self.workers for s in w.get_seconds), default=0):.2f} s",
             "longest time without any PUT acknowledged": f"{self.longest_gap():.2f} s",

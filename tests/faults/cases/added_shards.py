@@ -53,7 +53,7 @@ def added(nodes):
                 add(cluster, 20)
                 fill(s3, "new", 12)
             figures = load.verify()
-            assert figures["failed after retries"].startswith("0 "), figures
+            assert figures["failed requests"].startswith("0 "), figures
             assert sorted(shards_of(cluster, "new")) == list(range(9, 21))
             cluster.wait_well(SECONDS_MAX)
 
@@ -182,5 +182,5 @@ def many_nodes(world):
             wait_for(lambda: not any(2 in nodes for nodes in voters(cluster).values()), GROWTH_SECONDS_MAX, "node 2 to vote nowhere")
             check(s3, "without-a-zone", count)
         figures = load.verify()
-        assert figures["failed after retries"].startswith("0 "), figures
+        assert figures["failed requests"].startswith("0 "), figures
     return {"nodes": count, "nodes that lead": leading, **figures}

@@ -90,7 +90,7 @@ def changed(world):
             set_copies(cluster, 3)
             assert not any(5 in nodes for nodes in voters(cluster).values())
         figures = load.verify()
-        assert figures["failed after retries"].startswith("0 "), figures
+        assert figures["failed requests"].startswith("0 "), figures
     return figures
 
 
