@@ -16,7 +16,7 @@ use ids::{BucketId, ClusterId, DeviceId, NodeId, PolicyId, RequestId, ShardId, W
 use metadata::command::{Command, Condition, NewBody, NewObject};
 use metadata::model::{BucketInfo, ETag, ShortChunks, Stored, Stream, VersionSelector};
 use metadata::query::{Found, Query, Summary};
-use metadata::reply::Done;
+use metadata::reply::{Done, Refusal};
 use node::shard::StoreFaults;
 use node::{DeviceConfig, FolderRule, NodeConfig, StorageNode, WorkOptions};
 use wire::{AddressBook, Credentials, NodeAddress, Role, Secret, TcpCaller};
@@ -297,6 +297,15 @@ impl Cluster {
                 let tick = self.client.propose(shard, request, Command::Tick, DEADLINE).await;
                 tick.unwrap().unwrap();
                 self.summary_of(shard).await.time_ms >= self.clock.now_ms()
+            })
+            .await;
+            // The client may have read the shard's time just before it moved. It reads it again after one refused command.
+            until("the client knows the new time", async || {
+                let known = self.client.shard_time_ms(shard).is_some();
+                let request = self.client.request_id(shard);
+                let no_change = Command::Condemn { writes: Vec::new() };
+                let reply = self.client.propose(shard, request, no_change, DEADLINE).await;
+                reply.unwrap() != Err(Refusal::TooOld) && known
             })
             .await;
         }
